@@ -1,22 +1,27 @@
-# make quick   before every commit: style, types, import contracts, the tests of what you changed
-# make check   everything that must hold for a change to land; takes long
-# Both set up .venv by themselves.
+# make quick           before every commit: style, types, import contracts, the tests of what you changed
+# make check           everything that must hold for a change to land
+# make release-check   the long swarms and sweeps, of which make check runs a sample
+# Each sets up .venv by itself.
 
 PYTHON ?= python3
 BIN := .venv/bin
 DEV := .venv/.dev
 
-.PHONY: quick check reference docs
+.PHONY: quick check release-check reference docs
 
 quick: $(DEV)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/lint-imports
 	$(BIN)/mypy
-	$(BIN)/python .ci/touched_tests.py $(SINCE) | xargs -r $(BIN)/pytest -q -n auto --dist loadfile -m ""
+	$(BIN)/python .ci/touched_tests.py $(SINCE) | xargs -r $(BIN)/pytest -q -n auto --dist loadfile -m "not release"
 
 check:
 	.ci/run
+
+release-check: $(DEV)
+	$(BIN)/pytest -q -n auto --dist loadfile -m release
+	$(BIN)/pytest tests/benchmarks -q -n auto --benchmark-disable -m release
 
 # The pages under docs/reference/, after a change to a docstring, an option, a key or a column.
 reference: $(DEV)

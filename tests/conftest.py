@@ -1,7 +1,13 @@
-"""External programs: tests skip if one is not on PATH, or fail if KSCHED_REQUIRE_PROGRAMS is set."""
+"""The markers ``needs``, ``sample`` and ``release``.
 
+Tests skip if a program that they need is not on PATH, or fail if KSCHED_REQUIRE_PROGRAMS is set.
+"""
+
+import gc
 import os
 import shutil
+import sys
+from collections import defaultdict
 
 import pytest
 
@@ -12,6 +18,31 @@ CONDA_PACKAGES = {
     "kube-scheduler": "kubernetes-server",
     "kube-controller-manager": "kubernetes-server",
 }
+
+
+def pytest_configure():
+    # As in ksched's command line. By default, the collector would keep scanning all imported modules and tests.
+    gc.set_threshold(100_000)
+    # Container images often set this. Every worker and every ksched that a test starts would compile all it imports.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    sys.dont_write_bytecode = False
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Mark the cases outside a ``sample`` as ``release``, and all of these as ``slow``."""
+    sampled = defaultdict(list)
+    for item in items:
+        if mark := item.get_closest_marker("sample"):
+            sampled[item.nodeid.partition("[")[0], mark.args[0]].append(item)
+    for (_, size), cases in sampled.items():
+        kept = {number * len(cases) // size for number in range(size)}
+        for number, case in enumerate(cases):
+            if number not in kept:
+                case.add_marker("release")
+    for item in items:
+        if item.get_closest_marker("release"):
+            item.add_marker("slow")
 
 
 def require(programs):

@@ -35,6 +35,7 @@ def test_a_change_selects_its_tests_and_not_the_whole_suite(source, tests):
     assert not {"tests", "tests/unit", "tests/plugins"} & selected(source)
 
 
+@pytest.mark.slow
 def test_every_package_selects_tests_of_its_own():
     for source in SCRIPT["MIRRORS"]:
         for package in (ROOT / source).glob("*/**/__init__.py"):

@@ -77,6 +77,7 @@ def list_nothing(simulation):
 @pytest.mark.parametrize(
     "features", [[], ["priorities", "gpus"], ["gangs", "coscheduling"], ["gangs", "gang_scheduling"]], ids=str
 )
+@pytest.mark.slow
 def test_most_kinds_of_failure_are_made_in_bulk(features, tmp_path):
     in_bulk, run = compare(backlogged(5, features), tmp_path)
     assert in_bulk > run.table("events")["count"].sum() / 3

@@ -70,6 +70,7 @@ def test_a_rare_combination_satisfies_every_invariant(seed, features):
     assert check(draw_scenario(seed, features.split())) == Outcome()
 
 
+@pytest.mark.slow
 def test_metrics_are_computed_for_a_run_that_never_had_a_node():
     scenario = draw_scenario(0, ["karpenter", "all_metrics"])
     scenario.configure(autoscaling={"trace_nodes": False, "groups": {"large": {"start": 0}}})
@@ -82,6 +83,7 @@ def test_an_unsupported_pair_is_refused_before_the_run(features):
     assert check(draw_scenario(0, features.split())) == Outcome(refused=True)
 
 
+@pytest.mark.slow
 def test_the_command_line_keeps_an_experiment_and_its_results(tmp_path):
     assert main(["3", "--features=gangs", "--write", str(tmp_path)]) == 0
     jobs = ksched.open_results(tmp_path / "3" / "results").table("jobs")

@@ -144,13 +144,14 @@ def test_every_recorded_version_is_compared() -> None:
 
 
 @EVERY
+@pytest.mark.slow
 def test_a_sample_of_the_decisions_agrees(version: str) -> None:
     totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=20)
     assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 20
 
 
 @EVERY
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_decision_is_the_reference_decision(version: str) -> None:
     recording = RECORDINGS[version]
     totals, wrong = decisions(version)
@@ -160,7 +161,7 @@ def test_every_decision_is_the_reference_decision(version: str) -> None:
 
 
 @pytest.mark.parametrize(("version", "part", "plugin"), PARTS)
-@pytest.mark.slow
+@pytest.mark.release
 def test_everything_the_reference_said_was_compared(version: str, part: str, plugin: str) -> None:
     totals, _ = decisions(version)
     compared = totals.values[part, plugin]
@@ -168,14 +169,14 @@ def test_everything_the_reference_said_was_compared(version: str, part: str, plu
     assert totals.values_agreeing[part, plugin] == compared
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_text_of_the_pods_condition_was_compared_where_it_was_recorded() -> None:
     assert recorded("1.30")["message", ""] == 0
     assert decisions("1.36")[0].values["message", ""] == recorded("1.36")["message", ""] > 600
 
 
 @EVERY
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_data_names_no_plugin_that_is_not_listed_here(version: str) -> None:
     named = recorded(version)
     assert {plugin for part, plugin in named if part == "filter"} == RECORDINGS[version].filters
@@ -183,7 +184,7 @@ def test_the_data_names_no_plugin_that_is_not_listed_here(version: str) -> None:
 
 
 @EVERY
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_published_table_says_what_was_compared(version: str) -> None:
     lines = (Path(__file__).parents[2] / "docs" / "conformance.md").read_text(encoding="utf-8").splitlines()
     first = next(number for number, line in enumerate(lines) if line.startswith("| plugin "))
@@ -199,7 +200,7 @@ def test_the_published_table_says_what_was_compared(version: str) -> None:
 
 
 @EVERY
-@pytest.mark.slow
+@pytest.mark.release
 def test_trajectories_never_leave_the_references_path(version: str) -> None:
     recording = RECORDINGS[version]
     totals, wrong = check_recording(recording.trajectories, version)
@@ -207,6 +208,13 @@ def test_trajectories_never_leave_the_references_path(version: str) -> None:
     assert totals.agreeing == totals.cases == 30
     steps = sum(len(expected["steps"]) for expected in answers(recording.trajectories))
     assert totals.values["steps", ""] == steps == recording.steps
+
+
+@EVERY
+@pytest.mark.slow
+def test_a_sample_of_the_trajectories_agrees(version: str) -> None:
+    totals, wrong = check_recording(RECORDINGS[version].trajectories, version, every=15)
+    assert (wrong, totals.agreeing) == ([], 2)
 
 
 def test_there_is_no_known_deviation() -> None:

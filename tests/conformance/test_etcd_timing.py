@@ -60,6 +60,7 @@ def time_to_new_leader(seed: int, config: EtcdConfig, look_every: int) -> float:
     ("heartbeat", "election", "median", "slowest"),
     [(100 * MILLISECOND, SECOND, 1.33, 1.69), (20 * MILLISECOND, 200 * MILLISECOND, 0.23, 0.36)],
 )
+@pytest.mark.slow
 def test_a_new_leader_is_there_as_soon_as_measured(
     heartbeat: int, election: int, median: float, slowest: float
 ) -> None:

@@ -61,6 +61,7 @@ def verdicts() -> dict[str, bool]:
 
 
 @pytest.mark.parametrize(("log", "linearizable"), sorted(verdicts().items()))
+@pytest.mark.slow
 def test_the_verdict_is_the_published_one(log: str, linearizable: bool) -> None:
     history = jepsen_history((_FOLDER / log).read_text())
     assert len(history) > 50

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from ksched.conformance.recordings import read_sessions
 from ksched.conformance.sessions import DEVIATIONS, replay
 
@@ -13,6 +15,7 @@ REQUESTS = 3621
 """Those that are neither setup nor marked as unstable by the recording."""
 
 
+@pytest.mark.slow
 def test_the_modelled_api_server_answers_as_kube_apiserver_did() -> None:
     answers = list(replay(read_sessions(RECORDED)))
     assert len(answers) == REQUESTS

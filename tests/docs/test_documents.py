@@ -219,6 +219,7 @@ def page(path: Path):
 
 
 @pytest.mark.parametrize("document", [page(path) for path in RUN])
+@pytest.mark.slow
 def test_what_a_document_shows_happens(
     document: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:

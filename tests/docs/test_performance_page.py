@@ -18,6 +18,7 @@ def test_the_page_is_what_the_recorded_figures_give() -> None:
     )
 
 
+@pytest.mark.slow
 def test_the_plot_shows_every_case_and_comes_out_the_same_each_time() -> None:
     figures = PAGE["read"](PAGE["FIGURES"])
     drawn = PAGE["plot"](figures)

@@ -173,6 +173,7 @@ def test_every_key_stands_on_its_page(generated: dict[str, str]) -> None:
             assert f"`{section.path}`" in text, section
 
 
+@pytest.mark.slow
 def test_every_command_stands_on_its_page(generated: dict[str, str]) -> None:
     page = generated["commands.md"]
     for name, command in typer.main.get_command(app).commands.items():  # type: ignore[attr-defined]
@@ -188,6 +189,7 @@ def test_every_extension_point_is_in_the_plugin_contract() -> None:
                 assert f"::: {module.__name__}.{value.__name__}\n" in page
 
 
+@pytest.mark.slow
 def test_every_plugin_metric_and_trace_column_stands_on_its_page(generated: dict[str, str]) -> None:
     for name in shipped_plugins():
         assert f"## {name}\n" in generated["plugins.md"]
@@ -198,6 +200,7 @@ def test_every_plugin_metric_and_trace_column_stands_on_its_page(generated: dict
             assert f"| `{column.name}` |" in generated["trace-format.md"]
 
 
+@pytest.mark.slow
 def test_every_rule_for_plugins_has_an_entry_with_what_it_says(generated: dict[str, str]) -> None:
     page = generated["plugin-errors.md"]
     for clause in CLAUSES:
@@ -213,6 +216,7 @@ def test_every_page_is_in_the_navigation() -> None:
     assert len(nav) == len(set(nav))
 
 
+@pytest.mark.slow
 def test_the_public_api_lists_what_is_offered_and_nothing_internal() -> None:
     names = public_names(ROOT)
     documented, exported = ("ksched.benchmark", "run_benchmark"), ("ksched.sim", "Timer")

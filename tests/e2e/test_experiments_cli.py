@@ -86,6 +86,7 @@ def test_compare_ends_with_a_table_and_a_page(folder: Path, ksched: Ksched) -> N
     assert "</html>" in page.read_text()
 
 
+@pytest.mark.slow
 def test_python_needs_no_more_words_than_the_command_line(folder: Path) -> None:
     from ksched.experiments import run_experiment
     from ksched.report import open_results
@@ -176,6 +177,7 @@ def test_a_selection_that_names_nothing(only: str, folder: Path, ksched: Ksched)
     assert (code, "--only" in text, "Traceback" in text) == (2, True, False), text
 
 
+@pytest.mark.slow
 def test_output_that_cannot_be_written(folder: Path, ksched: Ksched) -> None:
     (folder / "file").write_text("x")
     for place in ("file", "file/out", "/proc/out"):
@@ -184,6 +186,7 @@ def test_output_that_cannot_be_written(folder: Path, ksched: Ksched) -> None:
         assert "-o DIR" in text
 
 
+@pytest.mark.slow
 def test_a_directory_of_another_experiment(folder: Path, ksched: Ksched) -> None:
     assert ksched("run", "experiment.yaml", "-o", "out", "-j", "1", "--only", "seed=1")[0] == 0
     (folder / "experiment.yaml").write_text(GOOD.replace("name: small", "name: other"))

@@ -44,6 +44,7 @@ def test_the_list_as_json(cli: Cli) -> None:
     assert all(plugin["summary"] for plugin in listed.values())
 
 
+@pytest.mark.slow
 def test_a_strangers_file_is_checked(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "my_policy.py").write_text(STRANGERS_FILE)
     said = cli("plugins", "check", "my_policy.py:MyPolicy")
@@ -74,6 +75,7 @@ def test_a_broken_plugin_is_told_which_clause_it_breaks(
     assert said.complains("plugin Bad breaks the plugin contract", f"\n  {clause}: ", complaint), said
 
 
+@pytest.mark.slow
 def test_a_filter_that_changes_the_nodes_it_is_shown_is_caught(cli: Cli, tmp_path: Path) -> None:
     body = "nodes.requested('cpu')[:] = 0"
     source = f"class Bad:\n    name = 'Bad'\n    def filter(self, cycle, pod, nodes):\n        {body}\n"

@@ -152,6 +152,7 @@ def test_the_version(cli: Cli) -> None:
     assert cli("--version").out.startswith("ksched ")
 
 
+@pytest.mark.slow
 def test_help_loads_nothing_heavy() -> None:
     """`ksched --help` should feel immediate: none of what takes long to import may be imported for it."""
     heavy = ["numpy", "pandas", "pyarrow", "scipy", "altair", "ksched.objects", "ksched.framework"]

@@ -66,6 +66,7 @@ def test_the_same_as_json_by_run_id_with_what_would_have_to_change(cli: Cli, rec
     assert any("more" in remedy for o in said["obstacles"]["cpu-0"] for remedy in o["remedies"])
 
 
+@pytest.mark.slow
 def test_two_policies_are_told_apart(cli: Cli, recorded: Path) -> None:
     done = cli("diff", str(recorded / "out"), "--a", "policy=default", "--b", "policy=random")
     assert done.code == 0, done.err
@@ -77,6 +78,7 @@ def test_two_policies_are_told_apart(cli: Cli, recorded: Path) -> None:
     assert (found["differing_decisions"], found["pods"]) == (0, [])
 
 
+@pytest.mark.slow
 def test_the_time_of_plugins_is_shown(cli: Cli, recorded: Path) -> None:
     experiment = str(recorded / "experiment.yaml")
     words = ("run", experiment, "-o", "out", "-j", "1", "--only", "policy=random", "--profile-plugins")
@@ -110,6 +112,7 @@ def test_what_cannot_be_answered_is_one_message(case: str, cli: Cli, recorded: P
     assert done.complains(message), done
 
 
+@pytest.mark.slow
 def test_a_changed_trace_is_answered_from_the_stored_tables(cli: Cli, recorded: Path, tmp_path: Path) -> None:
     shutil.copytree(recorded, tmp_path / "copy")
     (tmp_path / "copy" / "out" / "origin.json").unlink()

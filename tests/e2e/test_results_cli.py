@@ -88,6 +88,7 @@ def test_the_same_as_a_data_frame(made):
     assert both["experiment"].value_counts().to_dict() == {"one": 4, "two": 2}
 
 
+@pytest.mark.slow
 def test_several_directories_are_joined_on_the_axes_they_share(wide, made):
     from ksched.report.data.runs import side_by_side
 
@@ -170,6 +171,7 @@ def test_pruning_removes_what_no_plan_needs_and_nothing_else(made, cli, tmp_path
     assert cli("results", "prune", str(output)).out == "nothing to remove\n"
 
 
+@pytest.mark.slow
 def test_pruning_spares_a_run_somebody_is_working_on(made, tmp_path):
     from ksched.experiments.prune import find_prunable, prune
     from ksched.experiments.store import ResultStore

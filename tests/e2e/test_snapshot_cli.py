@@ -58,6 +58,7 @@ def kubectl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("kubectl")
+@pytest.mark.slow
 def test_a_snapshot_answers_questions_and_holds_no_secrets(cli: Cli, tmp_path: Path) -> None:
     said = cli("snapshot", "--context", "prod", "--kubeconfig", "my.conf")
     assert (said.code, said.out, said.err) == (0, "cluster.json: 1 nodes, 1 pods, 1 limitranges\n", "")
@@ -74,12 +75,14 @@ def test_a_snapshot_answers_questions_and_holds_no_secrets(cli: Cli, tmp_path: P
 
 
 @pytest.mark.usefixtures("kubectl")
+@pytest.mark.slow
 def test_everything_is_kept_where_that_is_wanted(cli: Cli, tmp_path: Path) -> None:
     assert cli("snapshot", "--full", "-o", "all.json").code == 0
     assert json.loads((tmp_path / "all.json").read_text())["items"] == [NODE, POD, LIMITS]
 
 
 @pytest.mark.usefixtures("kubectl")
+@pytest.mark.slow
 def test_what_may_not_be_read_is_said_and_without_pods_nothing_is_written(
     cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -93,6 +96,7 @@ def test_what_may_not_be_read_is_said_and_without_pods_nothing_is_written(
 
 
 @pytest.mark.usefixtures("kubectl")
+@pytest.mark.slow
 def test_nothing_is_left_beside_a_folder_that_has_the_name(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "here").mkdir()
     assert cli("snapshot", "-o", "here").complains("here: cannot write: Is a directory")

@@ -176,6 +176,7 @@ class RejectsGangs:
 
 
 @pytest.mark.parametrize("plugin", ["Coscheduling", "GangScheduling"])
+@pytest.mark.slow
 def test_nothing_is_preempted_for_a_gang_that_a_filter_rejects(tmp_path, plugin):
     make_trace(
         tmp_path, [{"cpu_milli": 2e3, "run_us": 99 * S}, *gang(1, 2, t_submit=S)], [{"cpu_milli": 2e3}], gangs=True

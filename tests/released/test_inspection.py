@@ -49,6 +49,7 @@ def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("with_inputs", [True, False])
 @pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.slow
 def test_commands_report_what_was_recorded(version: str, with_inputs: bool, tmp_path: Path) -> None:
     results = HERE / version / "results"
     results = results if with_inputs else shutil.copytree(results, tmp_path / "results")

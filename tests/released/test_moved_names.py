@@ -107,6 +107,7 @@ def test_preemption_helper() -> None:
     assert framework.post_filter(cycle=cycle, pod=pod, decision=decision).nominated_node == "a"
 
 
+@pytest.mark.slow
 def test_a_moved_plugin_module_can_be_the_first_import() -> None:
     program = "from ksched_plugins.queues.making_room import RunningJob, make_room"
     assert subprocess.run([sys.executable, "-c", program], check=False, timeout=60).returncode == 0

@@ -32,6 +32,7 @@ TRACES = {
 pytestmark = pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
 
 
+@pytest.mark.slow
 def test_stored_results_give_the_figures_they_gave_then(version: Path) -> None:
     texts = dict.fromkeys(KEYS, "str")
     then = pd.read_csv(version / "per_run.csv", dtype=texts, keep_default_na=False, na_values={"value": ""})

@@ -19,6 +19,7 @@ SEEDS_PER_TEST = 25
 
 @pytest.mark.parametrize("first", range(0, 200, SEEDS_PER_TEST))
 @pytest.mark.slow
+@pytest.mark.sample(1)
 def test_nothing_kubernetes_promises_is_broken(first: int) -> None:
     broken = {
         seed: str(outcome.violation)
@@ -28,6 +29,7 @@ def test_nothing_kubernetes_promises_is_broken(first: int) -> None:
     assert broken == {}
 
 
+@pytest.mark.slow
 def test_a_seed_gives_the_same_history_every_time() -> None:
     assert run(3).digest == run(3).digest != run(4).digest
 
@@ -43,5 +45,6 @@ def test_there_is_a_mistake_for_every_invariant() -> None:
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.mistake)
 @pytest.mark.slow
+@pytest.mark.sample(3)
 def test_a_mistake_is_noticed(mutation: Mutation) -> None:
     assert hunt(mutation) is not None

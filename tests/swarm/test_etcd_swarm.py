@@ -17,6 +17,7 @@ SEEDS_PER_TEST = 25
 
 @pytest.mark.parametrize("first", range(0, 200, SEEDS_PER_TEST))
 @pytest.mark.slow
+@pytest.mark.sample(1)
 def test_nothing_etcd_promises_is_broken(first: int) -> None:
     broken = {
         seed: str(outcome.violation)
@@ -30,6 +31,7 @@ def test_a_seed_gives_the_same_history_every_time() -> None:
     assert run(3).digest == run(3).digest != run(4).digest
 
 
+@pytest.mark.slow
 def test_the_swarm_really_makes_trouble() -> None:
     counts = run(1).counts + run(2).counts
     assert counts["faults"] > 20
@@ -54,6 +56,7 @@ NEED_A_SCENARIO = {
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.mistake)
 @pytest.mark.slow
+@pytest.mark.sample(3)
 def test_a_mistake_is_noticed(mutation: Mutation) -> None:
     seeds = range(0 if mutation.mistake in NEED_A_SCENARIO else 240)
     caught = hunt(mutation, seeds)

@@ -124,6 +124,7 @@ def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
     assert simulated(tmp_path, jobs, 1, 1, nodes=PROCESSORS, gangs=True) == easy(jobs)
 
 
+@pytest.mark.slow
 def test_it_keeps_the_contract():
     check_plugin(Backfill)
 

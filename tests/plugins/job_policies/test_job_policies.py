@@ -49,6 +49,7 @@ class Newest:
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_a_suspended_job_keeps_its_work_and_pays_the_overheads(tmp_path, expand):
     overheads = {"start": "1s", "suspend": "5s"}
     output = run(tmp_path, Newest, [(0, 100, 1), (30, 2, 1)], expand=expand, job_overheads=overheads)
@@ -98,6 +99,7 @@ class TooFewNodes:
             plan.run(row, 3, nodes=[0, 1])
 
 
+@pytest.mark.slow
 def test_a_plan_needs_a_node_for_each_pod(tmp_path):
     with pytest.raises(PluginError, match="2 nodes are given for 3 pods"):
         run(tmp_path, TooFewNodes, [(0, 9, 3)], [{}] * 3)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -13,6 +14,7 @@ wholes = st.one_of(st.integers(1, 1 << 20), st.integers((1 << 46) - 1000, (1 << 
 
 
 @given(st.lists(st.tuples(wholes, st.floats(0, 1)), min_size=1, max_size=20))
+@pytest.mark.slow
 def test_percent_is_the_integer_quotient_for_few_and_for_many(drawn: list[tuple[int, float]]) -> None:
     pairs = [(min(int(whole * share), whole), whole) for whole, share in drawn]
     # Parts at a whole percent and one below it, where rounding would show.

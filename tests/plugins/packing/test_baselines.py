@@ -76,6 +76,7 @@ class NearlyEqual:
 
 
 @pytest.mark.parametrize("decisions", [{}, {"decisions": "none"}])
+@pytest.mark.slow
 def test_the_smallest_difference_decides_on_every_path(tmp_path, monkeypatch, decisions):
     write_jobs(tmp_path, [(at, 100, 2) for at in range(5)], [4, 9, 7.5, 5])
     policy = {"score": {f"{__name__}:NearlyEqual": 1}}

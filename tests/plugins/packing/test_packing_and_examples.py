@@ -62,6 +62,7 @@ def test_first_fit_takes_the_lowest_name_whatever_the_order_of_rows() -> None:
     assert chosen(FirstFit(), PodView(make_pod()), nodes) == ["a"]
 
 
+@pytest.mark.slow
 def test_random_draws_every_node_about_as_often_and_the_same_one_for_the_same_attempt() -> None:
     nodes = [make_node(f"n{i}") for i in range(4)]
     pod = PodView(make_pod())

@@ -293,6 +293,7 @@ def test_the_report_counts_spanned_and_empty_domains(tmp_path):
 BLOCK, RACK = "cloud.provider.com/topology-block", "cloud.provider.com/topology-rack"
 
 
+@pytest.mark.slow
 def test_a_scenario_reads_a_topology_and_places_a_job_as_a_whole(tmp_path):
     levels = [{"nodeLabel": label} for label in LEVELS]
     topology = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "Topology", "metadata": {"name": "t"}}

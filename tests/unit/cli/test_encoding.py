@@ -26,6 +26,7 @@ def test_characters_an_encoding_lacks_get_a_plain_equivalent(text: str, ascii_te
 
 
 @pytest.mark.parametrize(("encoding", "written"), [("cp1252", "-1 Zürich \\u4e2d"), ("utf-8", "−1 Zürich 中")])
+@pytest.mark.slow
 def test_the_command_line_writes_to_any_encoding(encoding: str, written: str) -> None:
     script = (
         "import sys, ksched.cli, ksched.cli.app as module\n"

@@ -57,12 +57,14 @@ def test_the_same_seed_gives_the_same_history(config: dict[str, Any] | None) -> 
     assert busy_run(config, 5) == busy_run(config, 5)
 
 
+@pytest.mark.slow
 def test_another_seed_gives_another_history_with_the_same_end() -> None:
     one, other = busy_run(_SLOW, 5), busy_run(_SLOW, 6)
     assert one[0] != other[0]
     assert sorted(map(repr, one[1])) == sorted(map(repr, other[1]))
 
 
+@pytest.mark.slow
 def test_latencies_change_when_things_happen_but_not_what_comes_of_it() -> None:
     assert sorted(map(repr, busy_run(None, 5)[1])) == sorted(map(repr, busy_run(_SLOW, 5)[1]))
 

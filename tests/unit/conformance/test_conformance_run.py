@@ -220,6 +220,7 @@ def write(path: Path, lines: list[Any]) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_the_command_says_yes_with_0(lines: list[dict[str, Any]], tmp_path: Path) -> None:
     out = tmp_path / "results.jsonl"
     result = CliRunner().invoke(app, [str(write(tmp_path / "c.jsonl.gz", lines)), "--out", str(out), "--jobs", "1"])

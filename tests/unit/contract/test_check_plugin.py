@@ -471,6 +471,7 @@ def test_honest_plugins_pass(plugin: type) -> None:
     check_plugin(plugin)
 
 
+@pytest.mark.slow
 def test_all_violations_are_listed_at_once() -> None:
     with pytest.raises(PluginContractError) as raised:
         check_plugin(CountsCalls)
@@ -493,6 +494,7 @@ def test_what_is_no_plugin_at_all_is_one_clear_message(plugin: type, words: str)
         check_plugin(plugin)
 
 
+@pytest.mark.slow
 def test_bad_arguments_are_reported_as_such(tmp_path: Any) -> None:
     file = tmp_path / "policy.py"
     file.write_text(
@@ -601,6 +603,7 @@ class NeverEnds(Scores):
             pass
 
 
+@pytest.mark.slow
 def test_an_endless_loop_is_told_with_its_line(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchdog, "TOO_LONG_S", 0.5)
     with pytest.raises(PluginContractError, match=r"an endless loop\? \(test_check_plugin.py:\d+\)") as raised:
@@ -614,6 +617,7 @@ class Chatty(Scores):
         return np.full(len(nodes), 50)
 
 
+@pytest.mark.slow
 def test_a_plugin_that_prints_shows_its_first_lines(capsys: pytest.CaptureFixture[str]) -> None:
     with printing(lines=2) as printed:
         check_plugin(Chatty)

@@ -106,6 +106,7 @@ def test_a_slip_of_the_keyboard_is_named_with_what_to_write(row) -> None:
     assert row[2] in str(caught.value)
 
 
+@pytest.mark.slow
 def test_the_line_of_a_value_in_a_large_json_file_is_found() -> None:
     text = json.dumps([{"name": f"n{i}", "labels": {"zone": "a"}} for i in range(50_000)], indent=1)
     (document,) = load_documents(text)

@@ -138,6 +138,7 @@ def test_a_shipped_plugin_brings_those_it_needs():
     }
 
 
+@pytest.mark.slow
 def test_a_rewritten_trace_is_read_again_from_json_or_a_mapping(tmp_path):
     keys = {"name": "again", "trace": {"path": str(tmp_path / "trace")}}
     (tmp_path / "e.yaml").write_text(json.dumps(keys))
@@ -146,6 +147,7 @@ def test_a_rewritten_trace_is_read_again_from_json_or_a_mapping(tmp_path):
         assert len(ksched.run_experiment(experiment, tmp_path / "out", jobs=1, progress=False).table("pods")) == count
 
 
+@pytest.mark.slow
 def test_a_node_table_replaces_the_nodes_of_a_trace():
     tables = ksched.start_trace(ksched.traces.from_jobs(JOBS, NODES), nodes=NODES[1:], policy=cell()["Mine"]).finish()
     assert list(tables["pods"]["node"]) == ["n1"] * 3

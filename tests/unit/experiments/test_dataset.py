@@ -99,6 +99,7 @@ def test_parts_are_links_that_move_with_the_directory(store, tmp_path):
     assert len(pd.read_parquet(tmp_path / "moved" / "tables" / "pods")) == 100
 
 
+@pytest.mark.slow
 def test_every_table_of_a_real_sweep_reads_as_one(tmp_path):
     from ksched.experiments import run_experiment
     from ksched.result_directory.layout import TABLES

@@ -41,6 +41,7 @@ DEFAULT, CPU50 = "openb_pod_list_default", "openb_pod_list_cpu050"
 CELLS = [(workload, policy, seed) for workload in (CPU50, DEFAULT) for policy in ("A", "B") for seed in (1, 3)]
 
 
+@pytest.mark.slow
 def test_values_are_averaged_over_seeds_with_one_standard_deviation(script: SimpleNamespace, tmp_path: Path) -> None:
     found = script.over_seeds(script.load(curves(tmp_path / "ours", CELLS), None))
     (row,) = found[
@@ -53,6 +54,7 @@ def test_values_are_averaged_over_seeds_with_one_standard_deviation(script: Simp
     assert (row["lo"], row["hi"]) == pytest.approx((92 - 2**0.5, 92 + 2**0.5))
 
 
+@pytest.mark.slow
 def test_only_published_runs_that_are_in_the_results_are_drawn(script: SimpleNamespace, tmp_path: Path) -> None:
     ours = curves(tmp_path / "ours", CELLS[:1])
     published = curves(tmp_path / "published", CELLS, shift=0.5, gzipped=True)
@@ -76,6 +78,7 @@ def test_figures_show_every_workload_and_then_all_of_them_at_full_demand(
     }
 
 
+@pytest.mark.slow
 def test_what_demand_never_reached_is_left_out(script: SimpleNamespace, tmp_path: Path) -> None:
     (figure,) = script.figures(script.load(curves(tmp_path / "ours", CELLS[:1], last=60), None))
     assert figure.name == "load-cpu050"
@@ -97,6 +100,7 @@ def test_families_share_a_row_while_there_is_room(script: SimpleNamespace) -> No
     assert script._rows(workloads) == [names[:5], names[5:]]
 
 
+@pytest.mark.slow
 def test_missing_files_and_strangers_are_named(
     script: SimpleNamespace, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -265,6 +265,7 @@ def test_for_a_missing_file_another_is_proposed(typed, hint, tmp_path):
     assert hint in str(caught.value)
 
 
+@pytest.mark.slow
 def test_a_trace_stands_for_an_experiment_with_shipped_policies(tmp_path):
     make_trace(tmp_path, [{}])
     by_folder, by_name = load_experiment(tmp_path / "trace"), load_experiment("quickstart")

@@ -105,6 +105,7 @@ def test_spelling_out_a_default_is_the_same_run_and_changing_it_is_not(folder):
     assert len({run.spec.run_id for run in (implicit, slower, later, longer)}) == 4
 
 
+@pytest.mark.slow
 def test_a_trace_nobody_asked_for_may_be_missing(folder):
     traces = {"here": {"path": "trace"}, "away": {"path": "nothing"}}
     made = plan(folder, ("trace=here",), trace=None, axes={"trace": traces})
@@ -119,6 +120,7 @@ def test_a_word_that_is_no_folder_is_the_name_of_a_trace(folder, trace):
     assert run.spec.trace["name"] == "quickstart"
 
 
+@pytest.mark.slow
 def test_a_wrong_path_to_a_trace_that_has_a_name_says_so(folder):
     with pytest.raises(InputError, match=pattern("folder", "name: quickstart")):
         plan(folder, trace={"path": "../traces/quickstart"})

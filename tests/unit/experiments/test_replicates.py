@@ -31,6 +31,7 @@ def plan(trace, **keys):
         (1, {"starts": ["95s", "30s"], "length": "30s", "warm_up": "12s"}, [range(10, 13), range(3, 6)]),
     ],
 )
+@pytest.mark.slow
 def test_a_separate_window_measures_exactly_its_jobs(run, options, expected):
     options = options | {"separate": True}
     for spec, numbers in zip(plan({"path": steady(run=run), "replicates": options}), expected, strict=True):
@@ -56,6 +57,7 @@ def test_all_windows_are_one_run_of_the_whole_trace(options, replay, expected):
     assert (spec.trace, spec.seed) == (whole.trace, whole.seed)
 
 
+@pytest.mark.slow
 def test_policies_share_each_draw_and_a_stored_trace_draws_from_its_generator():
     specs = plan({"generate": GENERATOR, "replicates": {"draws": 2}}, axes={"policy": {"a": {}, "b": "BestFit"}})
     hashes = [trace_of(spec).content_hash for spec in specs]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 START = "import sys, pyarrow as pa; from ksched.experiments.worker_process import start_small; start_small()\n"
 
 
@@ -17,6 +19,7 @@ def test_arrow_tables_need_no_pandas():
     assert python(code) == "False\n"
 
 
+@pytest.mark.slow
 def test_pandas_can_still_be_imported():
     code = (
         "frame = pa.table({'a': [1, None]}).to_pandas()\n"

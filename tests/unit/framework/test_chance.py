@@ -20,6 +20,7 @@ N = 1 << 16
 
 @given(st.integers(0, 2**64 - 1), st.lists(st.integers(-(2**63), 2**63 - 1), min_size=1, max_size=8))
 @settings(max_examples=200, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_one_draw_equals_the_same_draw_in_an_array(state: int, counters: list[int]) -> None:
     drawn = randomness.draw(state, np.array(counters))
     assert drawn.dtype == np.uint64

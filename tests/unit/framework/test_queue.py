@@ -101,6 +101,7 @@ def test_the_active_queue_is_ordered(sentence: str, pods: list, order: list[str]
 
 @given(st.lists(st.tuples(st.integers(-2, 2), st.integers(0, 3), st.booleans()), max_size=20))
 @settings(max_examples=50, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_pods_leave_sorted_however_they_came_and_whoever_left(rows: list[tuple[int, int, bool]]) -> None:
     q = queue()
     kept = []

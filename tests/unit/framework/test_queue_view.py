@@ -86,6 +86,7 @@ def test_a_pod_that_waits_does_not_see_itself():
     assert names(cycle_of(view, pods[0]).queue) == ["b", "c"]
 
 
+@pytest.mark.slow
 def test_what_is_kept_between_reads_is_what_a_fresh_look_gives():
     chance = random.Random(3)
     queue = SchedulingQueue(

@@ -73,6 +73,7 @@ def test_an_agent_that_takes_what_the_policy_prefers_makes_the_policys_own_run(
         assert run.run.arrow(name).equals(table), name
 
 
+@pytest.mark.slow
 def test_gymnasium_has_nothing_to_say_against_it(trace: Path) -> None:
     env = ksched.gym.make(trace)
     check_env(env)
@@ -80,6 +81,7 @@ def test_gymnasium_has_nothing_to_say_against_it(trace: Path) -> None:
     env.close()
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_states_and_rewards(trace: Path) -> None:
     env = ksched.gym.make(trace)
     seen = []
@@ -103,6 +105,7 @@ def test_the_reward_adds_up_to_the_mean_pending_time(trace: Path, choose) -> Non
     assert sum(by_step) == pytest.approx(at_end[-1])
 
 
+@pytest.mark.slow
 def test_a_function_of_the_cluster_is_asked_after_every_choice(trace: Path) -> None:
     def used(step: ksched.gym.Step) -> float:
         assert step.decision.node in step.nodes.names
@@ -113,6 +116,7 @@ def test_a_function_of_the_cluster_is_asked_after_every_choice(trace: Path) -> N
     assert max(rewards) == len(NODES)
 
 
+@pytest.mark.slow
 def test_a_pod_whose_node_cannot_run_it_waits_and_the_run_still_ends(trace: Path) -> None:
     env = ksched.gym.make(trace)
     _, info = env.reset(seed=1)
@@ -177,6 +181,7 @@ def test_what_cannot_be_is_said_when_the_environment_is_made(trace: Path, keys, 
         ksched.gym.make(trace, **keys)
 
 
+@pytest.mark.slow
 def test_waiting_counts_the_pods_that_a_job_policy_holds_back(trace):
     waiting, mean = (
         sum(episode(ksched.gym.make(trace, policy={"plugins": ["Fifo"]}, reward=reward), preferred)[0])
@@ -187,6 +192,7 @@ def test_waiting_counts_the_pods_that_a_job_policy_holds_back(trace):
 
 
 @pytest.mark.parametrize("reward", ["waiting", "job_wait_mean"])
+@pytest.mark.slow
 def test_refusing_pods_does_not_pay(trace, reward):
     env = ksched.gym.make(trace, reward=reward)
     honest, seen = sum(episode(env, preferred)[0]), []

@@ -61,6 +61,7 @@ def test_only_the_long_table_suggests_counting(results):
     assert suggested == [True, False]
 
 
+@pytest.mark.slow
 def test_explain_and_life_agree(results):
     repeated = next(row for row in run_of(results[1]).rows("decisions") if row["pod"] == POD and row["count"] > 1)
     for attempt in (None, repeated["attempt"] + 1):
@@ -79,6 +80,7 @@ def test_a_session_reaches_every_attempt(results):
         assert session.run_to(pod=POD, attempt=row["attempt"]).position == row["seq"]
 
 
+@pytest.mark.slow
 def test_diff_finds_the_same_first_difference_and_none_between_the_two_forms(results, capsys):
     full, counted = (ksched.diff({"policy": "default"}, {"policy": "packed"}, results=f, count=1) for f in results)
     assert (full.decisions, full.counts) == (counted.decisions, counted.counts)

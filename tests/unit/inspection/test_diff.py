@@ -38,6 +38,7 @@ def test_pods_whose_outcome_changed_are_listed_and_counted(results: Path) -> Non
     assert sum(n for name, n in found.counts.items() if name != "pods") == len(changed)
 
 
+@pytest.mark.slow
 def test_the_first_decisions_that_differ_are_shown_with_state_and_scores(results: Path) -> None:
     found = diff({"policy": "default"}, {"policy": "free"}, results=results, count=2)
     first = found.decisions[0]
@@ -69,6 +70,7 @@ def test_axes_named_for_neither_agree(results: Path) -> None:
     assert (seeds.a.axes["seed"], seeds.b.axes["seed"]) == ("1", "2")
 
 
+@pytest.mark.slow
 def test_pods_scheduled_under_one_policy_only_are_told_apart(tmp_path: Path) -> None:
     # Best fit keeps n1 whole for the large pod, spreading does not.
     make_trace(

@@ -74,6 +74,7 @@ def test_the_recorded_answer_survives_a_change(case: str, tmp_path: Path) -> Non
     assert set(ksched.life(results, "b").table["t_us"]) == {1_000_000, 101_000_000}
 
 
+@pytest.mark.slow
 def test_installed_plugins_need_no_profile_file(tmp_path: Path) -> None:
     results = record(tmp_path, profile=PROFILE.replace("last.py:Last", "BestFit"))
     (tmp_path / "profile.yaml").unlink()
@@ -94,6 +95,7 @@ def test_moved_inputs_are_found_above_the_results_or_by_name(tmp_path: Path) -> 
         ksched.explain_run(alone, "a", fit_on=["n9"])
 
 
+@pytest.mark.slow
 def test_a_baseline_that_ignores_a_swept_parameter_is_resimulated(tmp_path: Path) -> None:
     results = record(tmp_path, 'axes: {policy: {default: {}, mix: {score: {BestFit: "${w}"}}}, w: [1, 5]}')
     recorded = find_run(results, axes={"policy": "default"})
@@ -102,6 +104,7 @@ def test_a_baseline_that_ignores_a_swept_parameter_is_resimulated(tmp_path: Path
     assert ksched.explain_run(results, "a", policy="default", w=1).decision.node == recorded.rows("pods")[0]["node"]
 
 
+@pytest.mark.slow
 def test_a_run_with_several_schedulers_is_explained(tmp_path: Path) -> None:
     results = record(tmp_path, "policy: {profile: profile.yaml}\ncluster: {scheduler: {instances: 2}}")
     assert ksched.explain_run(results, "b").ranking()["total"].tolist() == [100, 20]

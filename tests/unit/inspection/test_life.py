@@ -79,6 +79,7 @@ def test_a_name_typed_wrong_gets_the_nearest(results: Path) -> None:
         ksched.life(results, "default/w11")
 
 
+@pytest.mark.slow
 def test_the_command_prints_the_first_and_the_last_lines_or_json(results: Path) -> None:
     whole = CliRunner().invoke(app, ["life", str(results), "--pod", "w1", "--only", "seed=1"]).stdout.splitlines()
     assert len(whole) == 1 + 13
@@ -89,6 +90,7 @@ def test_the_command_prints_the_first_and_the_last_lines_or_json(results: Path) 
     assert data["events"][0] == {"t_us": 2 * S, "component": "api-server", "event": "created"}
 
 
+@pytest.mark.slow
 def test_a_pod_that_its_node_refuses_is_followed_under_both_schedulers(tmp_path: Path) -> None:
     make_trace(tmp_path, [{}] * 4)
     path = experiment_file(

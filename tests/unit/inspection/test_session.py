@@ -110,6 +110,7 @@ def test_a_place_that_is_not_there_is_an_input_error(case: str, results: Path) -
         open_run(results, policy="default").run_to(**where)
 
 
+@pytest.mark.slow
 def test_a_finished_session_cannot_be_stepped_but_can_go_back(results: Path) -> None:
     session = open_run(results, policy="default")
     tables = session.finish()
@@ -204,6 +205,7 @@ def test_a_directory_without_runs_is_named(tmp_path: Path) -> None:
 # -- what changed since -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path) -> None:
     careless = MOODY.replace("self.asked = 0", "pass").replace(
         "self.asked += 1", "type(self).asked += 1\n        self.asked = type(self).asked"
@@ -219,6 +221,7 @@ def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path) -> None:
 # -- runs that were not recorded ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_run_of_an_experiment_file_or_of_a_trace_is_stepped_without_recording(folder: Path, results: Path) -> None:
     expected = open_run(results, policy="free", seed=2).output().tables["decisions"]
     from_file = start_run(folder / "experiment.yaml", policy="free", seed=2)
@@ -229,6 +232,7 @@ def test_a_run_of_an_experiment_file_or_of_a_trace_is_stepped_without_recording(
     assert from_trace.output().tables["decisions"].equals(expected)
 
 
+@pytest.mark.slow
 def test_a_pod_of_a_recorded_run_is_explained_in_its_last_attempt(results: Path) -> None:
     rows = pq.read_table(find_run(results, axes={"policy": "default"}).folder / "decisions.parquet").to_pylist()
     last = next(row for row in reversed(rows) if row["attempt"] > 1)
@@ -242,6 +246,7 @@ def test_a_pod_of_a_recorded_run_is_explained_in_its_last_attempt(results: Path)
     assert "more; the pod wants" in obstacle.remedies[0]
 
 
+@pytest.mark.slow
 def test_a_pod_that_fits_and_waits_for_its_group_is_not_said_to_go_anywhere(tmp_path: Path) -> None:
     make_trace(tmp_path, [{"workload_id": 0}, {"workload_id": 0, "index": 1}], gangs=True)  # room for one of the two
     replay = {"mode": "timestamp", "horizon": "1m"}

@@ -20,6 +20,7 @@ def run(folder: Path, name: str, **options: bool) -> Path:
     return folder / name
 
 
+@pytest.mark.slow
 def test_measuring_changes_no_result(tmp_path: Path) -> None:
     plain, timed = run(tmp_path, "plain"), run(tmp_path, "timed", profile_plugins=True)
     files = [path.relative_to(plain) for path in sorted((plain / "runs").rglob("*")) if path.is_file()]

@@ -6,6 +6,8 @@ import asyncio
 import gc
 import weakref
 
+import pytest
+
 from ksched.common.randomness import text_key
 from ksched.live import scheduler
 
@@ -15,6 +17,7 @@ class Cycle:
         self.itself = self
 
 
+@pytest.mark.slow
 def test_old_cycles_and_hashes_of_names_are_freed(monkeypatch):
     monkeypatch.setattr(scheduler, "CLEAR_CACHES_S", 0)
     cycle = Cycle()

@@ -45,6 +45,7 @@ def objective():
         yield made
 
 
+@pytest.mark.slow
 def test_every_form_of_a_candidate_has_the_value_that_evaluate_gives(objective, tmp_path):
     (tmp_path / "mine.py").write_text(source(PACKS))
     scope = {}
@@ -177,6 +178,7 @@ def test_wrong_arguments_of_map_are_refused(objective):
         objective.map([Picky], executor=None)
 
 
+@pytest.mark.slow
 def test_summary_marks_less_work():
     result = ksched.evaluate({"default": {}, "picky": Picky}, JOBS, nodes=NODES, jobs=1, progress=False)
     with pytest.warns(LessWorkWarning, match="picky did less work than default"):

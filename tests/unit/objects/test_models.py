@@ -137,6 +137,7 @@ def test_quantities_stand_in_models_as_written():
     }
 
 
+@pytest.mark.slow
 def test_importing_builds_no_models_before_they_are_needed():
     """Import time is what every command pays; building all schemas would double it."""
     code = "import ksched.objects as o; print(o.Pod.__pydantic_complete__, o.Deployment.__pydantic_complete__)"

@@ -141,6 +141,7 @@ def test_the_effective_request_is_the_peak_over_the_life_of_the_pod(main, init):
 
 
 @given(st.lists(requests, min_size=1, max_size=3), containers)
+@pytest.mark.slow
 def test_nonzero_requests_never_fall_below_the_real_ones_for_an_incoming_pod(main, init):
     pod_spec = spec([box(**r) for r in main], [box(sidecar=sidecar, **r) for r, sidecar in init])
     real, scored = pod_requests(pod_spec), pod_nonzero_requests(pod_spec)

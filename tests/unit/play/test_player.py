@@ -71,6 +71,7 @@ def test_nodes_are_written_down_with_what_tells_them_apart(record):
     ]
 
 
+@pytest.mark.slow
 def test_a_picture_has_all_of_it_and_the_same_bytes_every_time(record, file):
     svg = draw([record])
     read = read_play(file)
@@ -114,6 +115,7 @@ def test_what_the_api_server_refuses_is_an_error_that_names_the_file(tmp_path):
         play(read, read.cells[0])
 
 
+@pytest.mark.slow
 def test_a_pod_is_pale_until_its_containers_run(tmp_path):
     path = tmp_path / "slow.yaml"
     pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: web}\nspec: {containers: [{name: c, image: i}]}\n"
@@ -144,6 +146,7 @@ spec:
     assert ["Job default/sum" in str(one.message) for one in caught] == [True] * warnings
 
 
+@pytest.mark.slow
 def test_parts_of_ones_own_are_found_beside_the_file(tmp_path):
     path = tmp_path / "moves.yaml"
     runtime = (
@@ -165,6 +168,7 @@ def quota(cpu):
 
 
 @pytest.mark.parametrize("before", [[], ["at: 10s"], [quota(9), "at: 10s"]])
+@pytest.mark.slow
 def test_a_quota_applies_to_the_next_manifest(before, tmp_path):
     def run(cpu):
         spec = "{containers: [{name: c, image: i, resources: {requests: {cpu: 2}}}]}"

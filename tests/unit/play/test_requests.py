@@ -60,6 +60,7 @@ def test_clients_outside_call_from_the_first_to_the_last_request(record):
     assert [r.at_ns // SECOND for r in record.requests if r.name.startswith("clients ")] == [30, 40, 50, 60]
 
 
+@pytest.mark.slow
 def test_a_caller_may_try_again(tmp_path, record):
     def lost(one):
         return sum(request.pod is None for request in one.requests)

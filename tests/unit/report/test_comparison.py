@@ -193,6 +193,7 @@ def test_an_inflated_replay_has_no_times_and_no_gpu_rows(found_inflated: Compari
     assert comparison.workloads == ("busy", "calm")
 
 
+@pytest.mark.slow
 def test_one_seed_gives_differences_and_no_inference(tmp_path: Path) -> None:
     policies = {"default": Effect(), "other": Effect(fail=0.1, placement=1)}
     comparison = compare(open_results(fabricate(tmp_path, Plan(policies, seeds=(1,), pods=100))))
@@ -242,6 +243,7 @@ def test_a_wrong_baseline_is_one_message(timed: Path, given: str | dict, message
         compare(open_results(timed), baseline=given)
 
 
+@pytest.mark.slow
 def test_a_policy_without_a_finished_baseline_is_not_compared(tmp_path: Path) -> None:
     policies = {"default": Effect(), "other": Effect(fail=0.1)}
     plan = Plan(policies, traces=("a", "b"), seeds=(1, 2), pods=60, failed=[("default", "b", 1), ("default", "b", 2)])

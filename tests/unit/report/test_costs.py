@@ -177,6 +177,7 @@ def test_the_terminal_shows_costs_only_where_there_are_some(found: Comparison, f
 
 
 @pytest.mark.parametrize(("seconds", "said"), [(0, "no difference."), (1, "1.00 s of it is starting containers.")])
+@pytest.mark.slow
 def test_pods_may_start_in_no_time(tmp_path: Path, seconds: int, said: str) -> None:
     fabricate(tmp_path, Plan({"default": Effect(), "slow": Effect()}, seeds=(1,), pods=PODS))
     for folder in (tmp_path / "runs").iterdir():

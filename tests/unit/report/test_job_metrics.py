@@ -72,6 +72,7 @@ def las(*thresholds: int) -> dict:
     return {"filter": ["LeastAttainedService"], "args": {"LeastAttainedService": {"thresholds": list(thresholds)}}}
 
 
+@pytest.mark.slow
 def test_times_follow_a_job_across_preemptions(tmp_path):
     own = [
         metric(name, title=name, unit="pods", common="t_finished_us", whole_jobs=whole)(lambda run: len(run.pods))
@@ -91,6 +92,7 @@ def test_times_follow_a_job_across_preemptions(tmp_path):
     assert found.frame["comparable"].all()
 
 
+@pytest.mark.slow
 def test_time_slicing_delays_equal_jobs_of_the_job_controller(tmp_path):
     policies = {"default": {}, "las": las(600, 1800, 3600)}
     found = simulate(
@@ -101,6 +103,7 @@ def test_time_slicing_delays_equal_jobs_of_the_job_controller(tmp_path):
         assert found.row("las", found.workloads[0], name)["diff"] == pytest.approx(450, abs=60)
 
 
+@pytest.mark.slow
 def test_a_killed_job_is_lost_and_its_policy_does_not_win_even_as_baseline(tmp_path):
     policies = {"default": {}, "wait": {"disable": ["DefaultPreemption"]}}
     found = simulate(tmp_path, [(0, 4, 10_000), (100, 4, 100, 100)], policies)
@@ -114,6 +117,7 @@ def test_a_killed_job_is_lost_and_its_policy_does_not_win_even_as_baseline(tmp_p
     }
 
 
+@pytest.mark.slow
 def test_the_terminal_counts_the_lost_jobs_of_a_single_policy(tmp_path):
     jobs = [(0, 4, 5000), (100, 4, 100), (300, 4, 5000), (400, 4, 100)]
     found = simulate(tmp_path, jobs, {"srtf": {"filter": ["ShortestRemainingTime"]}}, replay={"estimates": "run-time"})
@@ -123,6 +127,7 @@ def test_the_terminal_counts_the_lost_jobs_of_a_single_policy(tmp_path):
     assert ["srtf", "4", "2", "2", "0"] in [line.split() for line in console.export_text().splitlines()]
 
 
+@pytest.mark.slow
 def test_a_crash_costs_completion_time(tmp_path):
     faults = {"schedule": [{"at": "50m", "for": "20m", "node_crash": {"node": "n0"}}]}
     policies = {"spread": {}, "packed": {"score": {"FirstFit": 1}}}
@@ -134,11 +139,13 @@ def test_a_crash_costs_completion_time(tmp_path):
     assert list(found.overlap["retimed"]) == [1] and not validity._same_outcome(found)
 
 
+@pytest.mark.slow
 def test_equal_times_on_other_nodes_are_pointed_out(tmp_path):
     found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], {"spread": {}, "packed": {"score": {"FirstFit": 1}}}, nodes=2)
     assert list(found.overlap["retimed"]) == [0] and validity._same_outcome(found)
 
 
+@pytest.mark.slow
 def test_refusing_the_largest_job_does_not_win(tmp_path):
     policies = {"default": {}, "headroom": {"filter": ["policy.py:Headroom"]}}
     found = simulate(tmp_path, ONE_HUGE_JOB, policies, primary=["pending_mean"])
@@ -164,17 +171,20 @@ def test_tuning_rejects_values_that_refuse_work(tmp_path):
         ksched.tune(path, tmp_path / "out", jobs=1, trials=1)
 
 
+@pytest.mark.slow
 def test_allocation_includes_jobs_that_run_between_samples(tmp_path):
     found = simulate(tmp_path, [(0, 1, 360_000), (60, 3, 600), (3660, 3, 600)], {"default": {}})
     check(found, "default", "cpu", within=0.01, allocation_mean=25.25, allocation_max=100, goodput=25.25)
 
 
+@pytest.mark.slow
 def test_slowdown_and_classes_use_the_nominal_run_time(tmp_path):
     found = simulate(tmp_path, [(0, 2, 3000)] * 2, {"default": {}}, run_time={"neighbours": {"slowdown": 1.0}})
     check(found, "default", within=0.01, completion_mean=4500, slowdown_mean=1.5)
     check(found, "default", "short", within=0.01, slowdown_by_class_mean=1.5)
 
 
+@pytest.mark.slow
 def test_jobs_that_are_always_evicted_have_no_makespan(tmp_path):
     autoscaling = {"descheduler": {"strategies": {"PodLifeTime": {"maxPodLifeTimeSeconds": 100}}}}
     replay = {"expand": "workloads", "horizon": "2h"}

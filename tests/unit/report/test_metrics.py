@@ -108,6 +108,7 @@ EXPECTED = [
 
 
 @pytest.mark.parametrize(("name", "part", "expected"), [r[1:] for r in EXPECTED], ids=[r[0] for r in EXPECTED])
+@pytest.mark.slow
 def test_by_hand(name: str, part: str, expected: float) -> None:
     assert value(name, run_of(), part) == pytest.approx(expected, nan_ok=True)
 

@@ -66,6 +66,7 @@ def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparis
     assert cells["allocated"].mean() == pytest.approx(100 * held, rel=1e-9)
 
 
+@pytest.mark.slow
 def test_a_big_cluster_is_binned_with_labels(tmp_path: Path) -> None:
     comparison = compare(open_results(fabricate(tmp_path, Plan({"a": Effect()}, seeds=(1,), nodes=500, pods=60))))
     use = node_use.node_use(comparison, "demo", "cpu")

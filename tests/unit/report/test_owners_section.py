@@ -46,6 +46,7 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
     assert set(shares["owner"]) == {"a", "b"} and set(shares["policy"]) == set(with_queues.policies)
 
 
+@pytest.mark.slow
 def test_without_owners_there_is_no_such_section(results):
     comparison = compare(open_results(results))
     assert section(comparison, comparison.workloads[0]) is None

@@ -54,6 +54,7 @@ def test_what_was_published_as_it_came_out_here_agrees_in_every_cell(comparison:
     assert (means["ours"] == means["published"]).all()
 
 
+@pytest.mark.slow
 def test_a_cell_that_differs_is_counted_and_its_difference_told(comparison: Comparison, folder: Path) -> None:
     edit(folder / FILES[0], ",50.0,", ",48.5,")
     found = compare_with(comparison, folder)
@@ -64,6 +65,7 @@ def test_a_cell_that_differs_is_counted_and_its_difference_told(comparison: Comp
     assert (half["ours"], half["published"]) == (50.0, 49.25)  # of two seeds
 
 
+@pytest.mark.slow
 def test_only_runs_that_both_have_are_compared(comparison: Comparison, folder: Path) -> None:
     for file in (FILES[0], FILES[2]):
         edit(folder / file, "demo,02-B,1.3,43", "demo,02-B,1.3,99")
@@ -85,6 +87,7 @@ def test_runs_of_one_side_only_are_told_by_policy(comparison: Comparison, folder
     assert all(fact in found.sentence() for fact in ("786", "2 runs", "all of 01-A."))
 
 
+@pytest.mark.slow
 def test_a_cell_only_one_side_has_is_told_as_that(comparison: Comparison, folder: Path) -> None:
     edit(folder / FILES[0], ",50.0,", ",,")
     found = compare_with(comparison, folder)

@@ -72,6 +72,7 @@ def test_an_axis_called_like_a_column_is_told_apart_from_it(by_workload: Path) -
     assert set(results.runs["workload"]) == {"x", "y"}
 
 
+@pytest.mark.slow
 def test_an_axis_called_like_a_metric_is_told_apart_from_it(by_workload: Path) -> None:
     frame = list_results(by_workload, metrics=["makespan"])
     assert set(frame["axis_makespan"]) == {"1"}

@@ -342,6 +342,7 @@ def test_a_warning_names_the_policies_and_workloads_it_is_about(cells: set[str],
     assert validity.of_runs(comparison) == [told]
 
 
+@pytest.mark.slow
 def test_runs_that_are_not_there_yet_are_counted(tmp_path: Path) -> None:
     import shutil
 
@@ -351,6 +352,7 @@ def test_runs_that_are_not_there_yet_are_counted(tmp_path: Path) -> None:
     assert Mentions("1 of 4", "not finished", "3") in texts
 
 
+@pytest.mark.slow
 def test_one_policy_alone_is_reported_without_a_comparison(tmp_path: Path) -> None:
     comparison = made(tmp_path, Plan({"only": Effect()}, seeds=(1, 2), pods=60))
     assert "nothing to compare" in summary.finding(comparison)

@@ -107,6 +107,7 @@ def _first_estimates(seen):
 
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize("expand", ["workloads", "pods"])
+@pytest.mark.slow
 def test_history_is_the_mean_of_the_most_similar_completed_jobs(tmp_path, expand, full_model) -> None:
     jobs = [
         ("ann", "a", 0, 100),
@@ -121,6 +122,7 @@ def test_history_is_the_mean_of_the_most_similar_completed_jobs(tmp_path, expand
     assert _first_estimates(seen) == [inf, inf, 100, 150, 150, 150, 100]
 
 
+@pytest.mark.slow
 def test_history_follows_the_simulated_queue(tmp_path) -> None:
     jobs = [("zoe", "z", 0, 1000), ("ann", "a", 1, 50), ("ann", "a", 100, 70), ("ann", "a", 1060, 9)]
     assert _first_estimates(_seen(tmp_path / "run", jobs, 1)[0]) == [inf, inf, inf, 50]
@@ -157,6 +159,7 @@ def test_the_run_time_of_an_unfinished_job_changes_nothing_that_a_policy_sees(tm
     assert not _sees_the_future(tmp_path, seed, estimates)
 
 
+@pytest.mark.slow
 def test_estimates_from_the_run_time_reveal_it(tmp_path) -> None:
     assert _sees_the_future(tmp_path, 0, {"spread": 2})
 
@@ -172,6 +175,7 @@ def test_a_node_local_plugin_may_not_read_an_estimate() -> None:
         _ = NodeLocalPod(pod, "Mine", pod.labels).estimated_run_s
 
 
+@pytest.mark.slow
 def test_a_run_warns_where_a_policy_wants_estimates_and_the_replay_gives_none(tmp_path) -> None:
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
     policy = {"filter": ["ShortestJobFirst"]}

@@ -56,6 +56,7 @@ def test_twice_the_pods_leave_no_more_objects(tmp_path, monkeypatch):
     assert all(many[kind] < few[kind] + 150 for kind in KINDS), (few, many)
 
 
+@pytest.mark.slow
 def test_long_tables_are_written_as_the_run_goes_with_the_same_values(tmp_path, monkeypatch):
     spec = _spec(tmp_path, 300)
     whole = simulate(spec, lambda *_: None).tables

@@ -63,6 +63,7 @@ def replay(folder, method, declared):
 
 
 @pytest.mark.parametrize("method", FALSE.values(), ids=FALSE)
+@pytest.mark.slow
 def test_a_false_declaration_gives_the_schedule_without_it_and_a_warning(tmp_path, method):
     cached, plain = replay(tmp_path / "cached", method, True), replay(tmp_path / "plain", method, False)
     assert columns(cached, "pods", "node", "t_scheduled_us") == columns(plain, "pods", "node", "t_scheduled_us")
@@ -70,6 +71,7 @@ def test_a_false_declaration_gives_the_schedule_without_it_and_a_warning(tmp_pat
     assert not plain.uncached
 
 
+@pytest.mark.slow
 def test_a_true_declaration_keeps_the_cache(tmp_path):
     output = replay(tmp_path, TRUE, True)
     assert not output.uncached and not any("node_local" in text for text in output.warnings)

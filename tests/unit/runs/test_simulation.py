@@ -216,6 +216,7 @@ def test_options_of_another_mode_are_refused(tmp_path):
         run_one(tmp_path, {"mode": "timestamp", "ratio": 2})
 
 
+@pytest.mark.slow
 def test_a_run_is_the_same_after_another_of_the_same_arrivals_or_of_others(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 400.0}] * 4, [{"count": 2}])
     replay = {"mode": "inflate", "resource": "cpu", "ratio": 0.9}
@@ -332,6 +333,7 @@ def test_bare_pods_of_a_workload_that_come_one_by_one_keep_their_run_times(tmp_p
 
 
 @POD_MODES
+@pytest.mark.slow
 def test_pods_that_their_node_refuses_are_tried_again(tmp_path, expand):
     """Two schedulers that hear of each other's pods a second late give the same room away."""
     make_trace(tmp_path, [{"run_us": 100 * S} for _ in range(6)])

@@ -29,11 +29,13 @@ def test_it_has_the_system_namespaces(handler: RequestHandler) -> None:
     assert names >= {"default", "kube-system", "kube-public", "kube-node-lease"}
 
 
+@pytest.mark.slow
 def test_pods_run_and_events_are_written(handler: RequestHandler) -> None:
     assert "Running" in {pod["status"]["phase"] for pod in get(handler, "pods", after=120)["items"]}
     assert {event["reason"] for event in get(handler, "events")["items"]} >= {"Scheduled", "Started"}
 
 
+@pytest.mark.slow
 def test_the_annotation_switches_a_machine_off_and_on(handler: RequestHandler) -> None:
     path = f"nodes/{get(handler, 'nodes', after=1)['items'][0]['metadata']['name']}"
     headers = {"content-type": "application/merge-patch+json"}

@@ -21,6 +21,7 @@ def test_events_run_by_time_then_priority_then_order_of_asking() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 9), st.integers(0, 3), st.booleans()), max_size=60))
+@pytest.mark.slow
 def test_any_mix_of_events_runs_in_key_order_without_the_cancelled(plan: list[tuple[int, int, bool]]) -> None:
     kernel, seen = Kernel(), []
     timers = [kernel.call_at(t, seen.append, (t, p, i), priority=p) for i, (t, p, _) in enumerate(plan)]

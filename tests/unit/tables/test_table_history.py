@@ -62,6 +62,7 @@ def test_what_did_not_change_is_not_logged_and_what_changed_is(choose: Drawn) ->
 
 @given(choosers())
 @QUICK
+@pytest.mark.slow
 def test_a_fork_that_is_reverted_never_happened(choose: Drawn) -> None:
     world = clusters.world(choose, most_nodes=4, most_pods=6)
     table = world.table()

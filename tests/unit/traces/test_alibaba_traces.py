@@ -156,6 +156,7 @@ def test_instances_cut_off_by_the_trace_and_network_shares(tmp_path: Path) -> No
     assert made.workloads.column("max_per_node").to_pylist() == [8, None]
 
 
+@pytest.mark.slow
 def test_instances_of_2025_as_published() -> None:
     made = read_format("alibaba-dlrm-2025", "", data())
     roles = made.pods.column("role").to_pylist()

@@ -59,6 +59,7 @@ def test_what_does_not_fit_is_named_by_column_and_row(columns: dict[str, Any], m
         table_of(PODS, columns)
 
 
+@pytest.mark.slow
 def test_a_script_ends_with_the_message_alone_and_other_errors_keep_their_traceback() -> None:
     def error_of(statement: str, *options: str) -> list[str]:
         script = f"from ksched.errors import InputError\n{statement}"

@@ -102,6 +102,7 @@ def test_a_download_that_is_none(content: bytes, message: str, tmp_path: Path) -
         read("philly", tmp_path, {"cluster_machine_list": PHILLY["cluster_machine_list"]})
 
 
+@pytest.mark.slow
 def test_philly_as_selected_for_pollux() -> None:
     made = read_format("philly", "pollux", data())
     assert (made.workloads.num_rows, made.nodes.num_rows) == (82_247, 552)

@@ -163,6 +163,7 @@ def vary(jobs, rng):
 
 
 @pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 50), marks=pytest.mark.slow)])
+@pytest.mark.slow
 def test_units_totals_ids_and_frames_give_the_clean_trace_or_name_an_option(seeds):
     nodes, settled = [{"name": "n", "count": 6, "cpu": 32, "mem_gb": 128, "gpu": 4}], 0
     for seed in seeds:
@@ -186,6 +187,7 @@ def replay(trace, folder, more=""):
     return ksched.open_results(folder / "out").finished[0]
 
 
+@pytest.mark.slow
 def test_spellings_give_the_clean_trace_or_name_an_option(tmp_path):
     assert len(list(accepted(range(12), tmp_path))) >= 3
 

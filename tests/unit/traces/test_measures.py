@@ -41,6 +41,7 @@ def test_shares_and_dispersion() -> None:
     assert dispersion(np.arange(1000.0), 10) == 0
 
 
+@pytest.mark.slow
 def test_a_trace_is_described_in_numbers_and_a_figure_that_repeats(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

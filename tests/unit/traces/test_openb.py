@@ -87,6 +87,7 @@ def test_clipped_amounts_and_inverted_times_are_marked(tmp_path: Path) -> None:
     assert trace.manifest.drops == {"blank line": 1}
 
 
+@pytest.mark.slow
 def test_plain_files_bom_and_folders_of_any_depth_are_read(tmp_path: Path) -> None:
     (tmp_path / "openb_node_list_gpu_node.csv").write_text("\ufeff" + OPENB_NODES)
     (tmp_path / "openb_pod_list_default.csv").write_text(OPENB_PODS.replace("\n", "\r\n"))

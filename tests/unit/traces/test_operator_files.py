@@ -164,6 +164,7 @@ def test_a_real_audit_log_replays(tmp_path):
     assert pods.priority[0] == 2_000_001_000
 
 
+@pytest.mark.slow
 def test_the_report_compares_with_the_recorded_schedule(tmp_path):
     trace = from_jobs({"submit": [0, 10, 500], "start": [20, 150, None], "run": 100, "cpu": 4}, {"cpu": [4]})
     replay(trace, tmp_path, "axes: {policy: {a: {}, b: {score: {BestFit: 1}}}}")

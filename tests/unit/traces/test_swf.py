@@ -117,6 +117,7 @@ def test_a_damaged_line_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
+@pytest.mark.slow
 def test_the_log_of_kth_has_as_many_jobs_as_its_header_says() -> None:
     trace = load_trace("swf:KTH-SP2-1996-2.1-cln")
     assert trace.workloads.num_rows + sum(trace.manifest.drops.values()) == 28_476

@@ -106,6 +106,7 @@ def test_an_edit_that_cannot_be_made_says_why(edits: Any, message: str) -> None:
     assert message in str(error.value)
 
 
+@pytest.mark.slow
 def test_a_sample_is_drawn_by_seed_grows_with_its_share_and_keeps_together_what_depends() -> None:
     quickstart = load_trace("quickstart")
     tenth, third, other = (edited(quickstart, sample=s, seed=n) for s, n in (("10%", 1), ("0.3", 1), ("10%", 2)))

@@ -270,6 +270,7 @@ def test_an_output_that_cannot_be_written_is_one_message_and_leaves_nothing(tmp_
     assert sorted(files(tmp_path)) == ["file"]
 
 
+@pytest.mark.slow
 def test_names_are_looked_up_in_the_listed_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write_trace(trace(), tmp_path / "mine" / "one")
     monkeypatch.setenv("KSCHED_TRACES", str(tmp_path / "mine"))

@@ -95,6 +95,7 @@ def test_pods_and_nodes_are_as_many_as_asked_for() -> None:
         assert column(trace.workloads, "n_pods").sum() == pods
 
 
+@pytest.mark.slow
 def test_run_times_follow_the_body_and_stay_below_the_longest() -> None:
     batch = next(c for c in DEFAULT_CLASSES if c.name == "batch")
     quiet = batch.model_copy(
@@ -123,6 +124,7 @@ def test_users_are_unequal_and_repeat_themselves() -> None:
     assert batch.app.nunique() < len(batch) / 5
 
 
+@pytest.mark.slow
 def test_arrivals_are_burstier_than_poisson_and_follow_the_day() -> None:
     flat = GeneratorConfig(pods=20_000, load={"gpu": 0.3}, trough=1.0, burst_sigma=0.0)
     wave = flat.model_copy(update={"trough": 0.1, "burst_sigma": 0.6})

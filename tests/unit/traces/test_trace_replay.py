@@ -418,6 +418,7 @@ def test_an_inflation_that_cannot_be_is_refused(what: str, options: dict[str, An
     target=st.integers(1, 60_000),
     seed=st.integers(0, 2**32),
 )
+@pytest.mark.slow
 def test_the_default_order_meets_its_target_whatever_the_pods(amounts: list[int], target: int, seed: int) -> None:
     values = np.array(amounts, dtype=np.int64)
     problem = InflateProblem([f"{i:03d}" for i in range(len(amounts))], values, values, float(target))

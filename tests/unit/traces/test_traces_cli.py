@@ -28,12 +28,14 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     return lambda *words: CliRunner().invoke(app, [str(word) for word in words])
 
 
+@pytest.mark.slow
 def test_list_shows_shipped_traces_and_those_in_the_data_folder(run: Run, tmp_path: Path) -> None:
     assert "quickstart" in run("list").output
     assert "openb:default" not in run("list").output
     assert "openb:default" in run("list", "--data", openb_folder(tmp_path / "d")).output
 
 
+@pytest.mark.slow
 def test_list_tells_which_files_a_public_data_set_needs(run: Run, tmp_path: Path) -> None:
     assert "list --formats" in run("list").output
     assert "cluster_job_log" in run("list", "--formats").output
@@ -55,6 +57,7 @@ def test_info_shows_provenance_and_sizes(run: Run) -> None:
         assert text in output
 
 
+@pytest.mark.slow
 def test_check_reports_and_succeeds_and_strictly_fails_on_warnings(run: Run) -> None:
     write_trace(trace([{"count": 99}]), Path("tiny"))
     result = run("check", "tiny")

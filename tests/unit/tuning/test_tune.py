@@ -53,6 +53,7 @@ def written(folder: Path, **tune: Any) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_the_search_finds_the_values_that_pack_and_judges_them_on_the_other_trace(folder: Path) -> None:
     said: list[str] = []
     tuned = ksched.tune(written(folder), folder / "out", jobs=1, progress=lambda progress: said.append(str(progress)))

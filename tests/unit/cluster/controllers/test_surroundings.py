@@ -78,6 +78,7 @@ def test_a_service_has_the_ready_pods_it_selects() -> None:
     assert [port.port for port in one.ports] == [8080]
 
 
+@pytest.mark.slow
 def test_a_budget_counts_on_the_scale_of_who_owns_its_pods() -> None:
     budget = """
     apiVersion: policy/v1

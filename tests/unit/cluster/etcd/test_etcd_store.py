@@ -299,6 +299,7 @@ OPS = st.one_of(
 
 @settings(max_examples=200, deadline=None)
 @given(st.lists(OPS, max_size=30))
+@pytest.mark.slow
 def test_every_revision_reads_as_the_states_did_when_they_were_current(ops: list[Any]) -> None:
     made = Store()
     seen: list[WatchBatch] = []

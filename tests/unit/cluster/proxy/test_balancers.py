@@ -27,11 +27,13 @@ def chance_of_even_shares(balancer):
     return chisquare([counts[pod] for pod in "abcdefg"]).pvalue
 
 
+@pytest.mark.slow
 def test_iptables_chooses_each_pod_equally_often():
     # An even chain fails this for one seed in a thousand.
     assert chance_of_even_shares(RandomRules(np.random.default_rng(7).random)) > 0.001
 
 
+@pytest.mark.slow
 def test_the_test_of_even_shares_notices_a_pod_with_ten_percent_more():
     draw = np.random.default_rng(7).random
     assert chance_of_even_shares(RandomRules(lambda: draw() if draw() > 0.1 / 7 else 0.0)) < 0.001

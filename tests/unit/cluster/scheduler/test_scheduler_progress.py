@@ -89,6 +89,7 @@ class WakesItself:
 
 
 @pytest.mark.parametrize("plugin", [Spins, WakesItself])
+@pytest.mark.slow
 def test_endless_retries_at_one_instant_name_the_pod_and_plugin(plugin):
     cluster = Cluster(1, plugins=[plugin])
     cluster.apply(make_pod("stuck"))
@@ -129,6 +130,7 @@ def test_a_burst_of_replicas_is_no_stall():
 
 
 @pytest.mark.parametrize("ends_ms", range(4880, 5060, 20))
+@pytest.mark.slow
 def test_an_event_during_the_attempt_does_not_repeat_a_preemption(tmp_path, ends_ms):
     pods = [
         {"cpu_milli": 3e3, "run_us": 100 * S, "priority": 0},

@@ -51,6 +51,7 @@ def history(scaler, seed):
 
 
 @pytest.mark.parametrize("scaler", SCALERS)
+@pytest.mark.slow
 def test_groups_keep_their_bounds_and_repeat_themselves(scaler):
     histories = [history(scaler, seed) for seed in (1, 2, 1)]
     assert histories[0] == histories[2] != histories[1]

@@ -89,6 +89,7 @@ class Restless:
 """
 
 
+@pytest.mark.slow
 def test_a_strategy_of_ones_own_is_a_file_beside_the_experiment(tmp_path):
     make_trace(tmp_path, [{"run_us": 250 * S}])
     (tmp_path / "own.py").write_text(STRATEGY)

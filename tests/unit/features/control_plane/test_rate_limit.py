@@ -40,6 +40,7 @@ def test_a_bucket_refills_up_to_its_burst():
 @pytest.mark.parametrize(
     ("connection", "qps", "burst"), [(None, 50, 100), ({"qps": 4, "burst": 10}, 4, 10), ({"qps": -1}, np.inf, 0)]
 )
+@pytest.mark.slow
 def test_bindings_keep_to_the_limit(tmp_path, connection, qps, burst):
     pods, warnings = run(tmp_path, [1] * 130, cluster=LIMITED, connection=connection)
     expected = np.maximum(np.arange(1, 131) - burst, 0) / qps
@@ -47,6 +48,7 @@ def test_bindings_keep_to_the_limit(tmp_path, connection, qps, burst):
     assert not warnings
 
 
+@pytest.mark.slow
 def test_the_scheduling_loop_waits_for_the_status_of_each_failed_pod(tmp_path):
     slow = {**LIMITED, "apiserver": {"response": "1s"}}
     pods, _ = run(tmp_path, [101, 101, 101, 1], cluster=slow, submit=[0, 60, 60.1, 60.2])
@@ -57,12 +59,14 @@ def test_the_scheduling_loop_waits_for_the_status_of_each_failed_pod(tmp_path):
 @pytest.mark.parametrize(
     ("pods", "connection", "warns"), [(149, None, False), (150, None, True), (150, {"qps": 51}, False)]
 )
+@pytest.mark.slow
 def test_an_ideal_run_warns_if_the_limit_would_delay_a_request_by_a_second(tmp_path, pods, connection, warns):
     table, warnings = run(tmp_path, [1] * pods, connection=connection)
     assert table["t_scheduled_us"].max() == 0
     assert any("preset: realistic" in text for text in warnings) == warns
 
 
+@pytest.mark.slow
 def test_status_updates_count_towards_the_warning(tmp_path):
     _, warnings = run(tmp_path, [100] * 150)
     assert any("preset: realistic" in text for text in warnings)

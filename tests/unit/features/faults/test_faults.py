@@ -60,6 +60,7 @@ def test_a_machine_that_never_comes_back_leaves_the_cluster_and_its_pods_run_els
     assert len(finished) == 8
 
 
+@pytest.mark.slow
 def test_a_run_goes_on_while_pods_wait_for_a_node_that_comes_back(tmp_path):
     make_trace(tmp_path, [{"run_us": 5 * S}, {"run_us": 60 * S, "t_submit": 100 * S}], [{}])
     output = run(tmp_path, {"at": "10s", "for": "2h", "node_crash": {"node": "n0"}})
@@ -67,6 +68,7 @@ def test_a_run_goes_on_while_pods_wait_for_a_node_that_comes_back(tmp_path):
     assert 7210 <= scheduled <= 7220 and finished == scheduled + 60
 
 
+@pytest.mark.slow
 def test_without_a_majority_of_etcd_running_pods_run_on_and_new_ones_come_later(folder):
     dead = [{"at": "30s", "for": "2m", "etcd_crash": {"member": member}} for member in (1, 2)]
     output = run(folder, *dead, cluster={"etcd": {"members": 3}})
@@ -82,6 +84,7 @@ def test_a_pod_that_the_trace_deletes_is_not_submitted_again(tmp_path):
     assert len(columns(output, "pods", "pod")) == 1
 
 
+@pytest.mark.slow
 def test_pods_of_a_node_that_is_cut_off_run_on_and_end_once_it_is_back(folder):
     output = run(folder, {"at": "30s", "for": "10m", "partition": {"zone": "a"}}, expand="workloads")
     for node, reason, finished, deleted in columns(output, "pods", "node", "reason", "t_finished_us", "t_deleted_us"):
@@ -152,6 +155,7 @@ def test_a_mistake_is_named_with_its_line(folder, fault, message):
     assert "experiment.yaml:" in str(raised.value)
 
 
+@pytest.mark.slow
 def test_a_pod_runs_what_its_predecessor_had_not_saved(folder):
     crash = {"at": "10m", "for": "2m", "node_crash": {"zone": "a"}}
     faults = {"schedule": [crash], "checkpoints": [{"every": "100s"}]}
@@ -176,6 +180,7 @@ RATES = [
 ]
 
 
+@pytest.mark.slow
 def test_the_same_faults_come_at_the_same_times_under_every_policy_and_bytes_repeat(tmp_path):
     make_trace(tmp_path, [{"t_submit": 10 * i * S, "run_us": 7200 * S} for i in range(8)], NODES)
     axes = {"policy": {"default": {}, "packing": {"score": {"BestFit": 1}}}}
@@ -196,6 +201,7 @@ def test_the_same_faults_come_at_the_same_times_under_every_policy_and_bytes_rep
     assert {kind for _, kind, _ in begins[0]} == {"node_crash", "partition", "apiserver_restart"}
 
 
+@pytest.mark.slow
 def test_a_pod_that_fits_nowhere_does_not_keep_a_run_with_rates_going(tmp_path):
     make_trace(tmp_path, [{"run_us": 60 * S}, {"cpu_milli": 64000.0}], [{}] * 4)
     output = run_one(

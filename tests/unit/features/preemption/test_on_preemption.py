@@ -47,6 +47,7 @@ def ends(output):
     ],
 )
 @pytest.mark.parametrize("policy", POLICIES)
+@pytest.mark.slow
 def test_the_rule_is_the_same_for_every_preemptor(tmp_path, policy, rule, keys, expected):
     make_trace(tmp_path, LONG_THEN_URGENT)
     assert ends(run_one(tmp_path, REPLAY, policy=POLICIES[policy], on_preemption=rule, **keys)) == expected

@@ -242,6 +242,7 @@ def test_a_decision_does_not_depend_on_what_was_decided_before(choose: Drawn) ->
 
 
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.slow
 def test_nor_in_clusters_where_some_but_not_most_rows_change(seed: int) -> None:
     story(clusters.Seeded(seed), most_nodes=60, most_changes=12)
 

@@ -78,6 +78,7 @@ def test_an_infeasible_node_may_have_any_score(value: float) -> None:
 
 @given(st.lists(st.floats(0, 1e12, allow_subnormal=False), min_size=1, max_size=6), st.booleans())
 @settings(max_examples=300, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_declared_normalisers_never_leave_the_range(raw: list[float], reverse: bool) -> None:
     scores = np.array(raw)
     for normalizer in (DefaultNormalizer(reverse=reverse), MinMaxNormalizer()):
@@ -260,6 +261,7 @@ def test_ties_are_broken_by_the_smallest_name_on_request() -> None:
     assert decision.top[0].node == "a10", "the chosen node leads its record"
 
 
+@pytest.mark.slow
 def test_ties_are_broken_by_the_seed_evenly_and_repeatably() -> None:
     table = table_of(["a", "b", "c", "d"])
 

@@ -91,6 +91,7 @@ def test_all_nodes_are_looked_at_when_too_few_fit_and_the_start_stays() -> None:
 
 @given(st.lists(st.integers(0, 6), min_size=1, max_size=12), st.integers(1, 15))
 @settings(max_examples=200, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_the_top_is_the_head_of_the_sorted_rows(totals: list[int], count: int) -> None:
     array = np.array(totals, dtype=np.int64)
     tied = best(array)

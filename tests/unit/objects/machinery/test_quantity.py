@@ -211,6 +211,7 @@ def up(value: Fraction) -> int:
 
 
 @given(st.sampled_from(["", "+", "-"]), numbers, suffixes)
+@pytest.mark.slow
 def test_parsing_agrees_with_fractions(sign, number, suffix):
     quantity = Quantity.parse(sign + number + suffix)
     expected = exact(number, suffix) * (-1 if sign == "-" else 1)

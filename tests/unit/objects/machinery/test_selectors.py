@@ -149,6 +149,7 @@ expressions = st.lists(
 
 
 @given(label_maps, expressions, label_maps)
+@pytest.mark.slow
 def test_a_matcher_agrees_with_its_requirements_one_by_one(match_labels, requirements, labels):
     expected = all(labels.get(key) == value for key, value in match_labels.items()) and all(
         requirement_matches(op, wanted, labels.get(key)) for key, op, wanted in requirements

@@ -21,6 +21,7 @@ DOCUMENT = Path(__file__).resolve().parents[4] / "docs" / "background" / "statis
 
 
 @pytest.mark.parametrize("n", SIZES)
+@pytest.mark.slow
 def test_the_t_interval_of_normal_values_covers_95_percent_within_monte_carlo_error(n: int) -> None:
     rounds = 4000
     share, width = interval_coverage(NORMAL, n, "t", rounds=rounds, seed=2)
@@ -29,6 +30,7 @@ def test_the_t_interval_of_normal_values_covers_95_percent_within_monte_carlo_er
     assert width == pytest.approx(2 * stats.t.ppf(0.975, n - 1) / math.sqrt(n) * median_sd, rel=0.02)
 
 
+@pytest.mark.slow
 def test_on_few_skewed_values_the_studentised_interval_covers_more_than_t_and_t_more_than_bca() -> None:
     share = {method: interval_coverage(SKEWED, 10, method, rounds=300, seed=2)[0] for method in coverage.METHODS}
     assert share["studentised"] > share["t"] + 0.02
@@ -46,6 +48,7 @@ def test_bootstrap_intervals_of_many_normal_values_come_near_95_percent(
     assert least <= share <= most
 
 
+@pytest.mark.slow
 def test_the_sequential_rule_loses_coverage_and_a_minimum_number_of_seeds_limits_the_loss() -> None:
     early, _ = stopping_coverage(SKEWED, 3, rounds=150, seed=2)
     late, _ = stopping_coverage(SKEWED, 20, rounds=150, seed=2)
@@ -72,6 +75,7 @@ def test_the_documented_table_is_what_the_command_prints() -> None:
             assert documented[distribution.name, str(n)] == f"{100 * share:.1f} % ({width:.2f})"
 
 
+@pytest.mark.slow
 def test_the_command_prints_both_tables_and_twice_the_same(capsys: pytest.CaptureFixture[str]) -> None:
     def printed() -> str:
         coverage.main(["--rounds", "2", "--seed", "5"])
@@ -90,6 +94,7 @@ def test_a_wrong_number_of_rounds_is_one_clear_message(rounds: str, capsys: pyte
     assert "--rounds" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_importing_the_statistics_loads_no_scipy() -> None:
     code = "import sys, ksched.report.statistics.coverage; print('scipy' in sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=60)

@@ -86,6 +86,7 @@ def test_a_relative_difference_without_honest_bounds_has_none(
     assert math.isnan(found[1]) and math.isnan(found[2])
 
 
+@pytest.mark.slow
 def test_the_relative_interval_covers_the_true_ratio_when_the_baseline_varies() -> None:
     """Dividing the interval of the difference by the observed baseline would miss how that varies."""
     rng = np.random.default_rng(8)

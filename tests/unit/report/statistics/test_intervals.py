@@ -28,6 +28,7 @@ def test_the_bca_interval_is_scipys() -> None:
     assert s.bca_interval(LONG, key="k") == (expected.low, expected.high)
 
 
+@pytest.mark.slow
 def test_the_studentised_interval_is_the_textbook_formula() -> None:
     """One resample at a time, from the same stream, with quantiles at order statistics 25 and 975 of 999."""
     indices = s.generator("k").integers(0, 9, (999, 9))

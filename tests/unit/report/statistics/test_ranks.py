@@ -86,6 +86,7 @@ def test_nothing_is_tested_on_one_workload_or_where_all_are_equal() -> None:
         assert all(math.isnan(x) for x in s.friedman(table))
 
 
+@pytest.mark.slow
 def test_without_a_difference_one_test_in_twenty_rejects() -> None:
     rng = np.random.default_rng(10)
     rate = float(np.mean([s.friedman(rng.normal(0, 1, (12, 5)))[3] < 0.05 for _ in range(1500)]))

@@ -45,6 +45,7 @@ def test_blocks_keep_neighbours_together(kind: str) -> None:
     assert drawn.min() >= 0 and drawn.max() < 20
 
 
+@pytest.mark.slow
 def test_block_intervals_cover_the_mean_of_a_correlated_series_where_single_values_do_not() -> None:
     """100 series of 400 correlated moments. Blocks fall a little short of 95 %; single values are hopeless."""
     blocks, singles = 0, 0

@@ -39,6 +39,7 @@ class Own:
 """
 
 
+@pytest.mark.slow
 def test_run_json_names_the_path_and_the_key_is_stored_only_if_set(tmp_path):
     make_trace(tmp_path, [{}])
     axes = {"cluster": {"usual": {}, "forced": {"full_model": True}}}
@@ -71,6 +72,7 @@ def test_what_the_direct_path_lacks_selects_the_full_model(tmp_path, cluster, no
     [(READS_CONDITIONS, "conditions", (2, "n0")), (DELETES_POD, "cycle.api", (1, None))],
     ids=["reads", "writes"],
 )
+@pytest.mark.slow
 def test_a_plugin_that_needs_the_api_server_gets_it(tmp_path, source, reason, pod):
     make_trace(tmp_path, [{}])
     (tmp_path / "own.py").write_text(source)
@@ -121,6 +123,7 @@ class Own:
         "pod.metadata.resource_version and cycle.attempt > 1",
     ],
 )
+@pytest.mark.slow
 def test_any_read_of_an_omitted_field_restarts_the_run(tmp_path, spelling):
     make_trace(tmp_path, [{}])
     (tmp_path / "own.py").write_text(READS % spelling)
@@ -136,6 +139,7 @@ def test_names_in_the_source_of_a_plugin_do_not_select_the_path(tmp_path):
     assert output.path == "direct" and columns(output, "pods", "attempts", "node") == [(1, "n0")]
 
 
+@pytest.mark.slow
 def test_a_rejection_restarts_the_run_and_its_streamed_tables(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.runs.recording.decision_log.ROWS", 2)
     make_trace(tmp_path, [{"t_submit": t * S} for t in (0, 10, 20, 30, 31)])
@@ -156,6 +160,7 @@ def test_a_workload_with_more_pods_than_one_sync_creates(tmp_path, service):
     assert list(compare_paths(experiment_file(tmp_path))) == []
 
 
+@pytest.mark.slow
 def test_victims_that_were_not_bound_yet_end_with_a_sync_or_with_garbage_collection(tmp_path):
     make_trace(tmp_path, [{}, {"priority": 9, "run_us": S}, {"priority": 9, "run_us": S, "t_submit": 10 * S}])
     (tmp_path / "own.py").write_text(LOWEST_FIRST)
@@ -165,6 +170,7 @@ def test_victims_that_were_not_bound_yet_end_with_a_sync_or_with_garbage_collect
     assert list(compare_paths(tmp_path / "experiment.yaml")) == []
 
 
+@pytest.mark.slow
 def test_a_long_run_stores_its_pods_early_with_the_same_results(tmp_path, monkeypatch):
     make_trace(tmp_path, [{}] * 3)
     (spec,) = make_plan(load_experiment(experiment_file(tmp_path))).selected

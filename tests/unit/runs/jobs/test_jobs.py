@@ -55,6 +55,7 @@ def test_pods_of_one_workload_that_arrive_apart_are_one_job(tmp_path, expand):
 
 
 @both_modes
+@pytest.mark.slow
 def test_a_service_keeps_its_replicas_through_a_crash_and_is_deleted(tmp_path, expand):
     make_trace(tmp_path, members(2000, 2000), [{}, {}], service=True)
     output = run_one(tmp_path, {"expand": expand}, faults=crash("n0", "10m"))
@@ -74,6 +75,7 @@ def test_unfinished_jobs_have_a_state_at_the_horizon(tmp_path):
 
 
 @pytest.mark.parametrize("width", [4, 8, 20])
+@pytest.mark.slow
 def test_a_wide_job_survives_a_crash_and_its_back_off(tmp_path, width):
     make_trace(tmp_path, members(*[600] * width), [{"cpu_milli": 32000.0, "memory_b": 1 << 36}])
     output = run_one(tmp_path, {}, faults=crash("n0", "60s"))
@@ -82,6 +84,7 @@ def test_a_wide_job_survives_a_crash_and_its_back_off(tmp_path, width):
 
 @both_modes
 @pytest.mark.parametrize("plugin", ["Coscheduling", "GangScheduling"])
+@pytest.mark.slow
 def test_a_gang_restarts_as_a_whole_from_the_checkpoint_before_the_crash(tmp_path, expand, plugin):
     make_trace(tmp_path, members(1000, 1000), [{}, {}], gangs=True)
     faults = crash("n1", "20m", checkpoints=[{"every": "60s"}])
@@ -93,6 +96,7 @@ def test_a_gang_restarts_as_a_whole_from_the_checkpoint_before_the_crash(tmp_pat
 
 
 @both_modes
+@pytest.mark.slow
 def test_completed_members_of_a_gang_are_not_restarted(tmp_path, expand):
     make_trace(tmp_path, members(10, 1000), [{"cpu_milli": 2000.0}], gangs=True)
     output = run_one(tmp_path, {"expand": expand}, faults=crash("n0", "60s"))
@@ -127,11 +131,13 @@ def delayed(folder, until, retry="", **replay):
 
 
 @pytest.mark.parametrize(("retry", "lag"), [("cycle.retry_after(left)", 0), ("cycle.retry_after(60)", 60), ("", 330)])
+@pytest.mark.slow
 def test_a_run_waits_for_a_pod_that_a_plugin_delays(tmp_path, retry, lag):
     ((state, wait),) = jobs(delayed(tmp_path, 6 * 3600, retry), "state", "wait_s")
     assert state == "completed" and 0 <= wait - 6 * 3600 <= lag
 
 
+@pytest.mark.slow
 def test_an_endless_delay_ends_with_a_warning_or_at_the_horizon(tmp_path_factory):
     output = delayed(tmp_path_factory.mktemp("open"), 1e9)
     assert jobs(output, "state") == [("never_started",)] and "horizon" in output.warnings[0]
@@ -139,6 +145,7 @@ def test_an_endless_delay_ends_with_a_warning_or_at_the_horizon(tmp_path_factory
     assert output.t_end_us == 120 * 3600 * S and not output.warnings
 
 
+@pytest.mark.slow
 def test_a_job_that_is_always_descheduled_is_unfinished(tmp_path):
     make_trace(tmp_path, [{"run_us": 3600 * S}])
     descheduler = {"strategies": {"PodLifeTime": {"maxPodLifeTimeSeconds": 100}}}
@@ -149,6 +156,7 @@ def test_a_job_that_is_always_descheduled_is_unfinished(tmp_path):
 
 
 @pytest.mark.parametrize("fault", [{"partition": {"node": "n0"}}, {"partition": {"component": "scheduler"}}])
+@pytest.mark.slow
 def test_a_run_waits_for_a_long_fault_to_be_repaired(tmp_path, fault):
     make_trace(tmp_path, [{"run_us": 600 * S}, {"t_submit": 200 * S}])
     output = run_one(tmp_path, {}, faults={"schedule": [{"at": "100s", "for": "5h", **fault}]})

@@ -270,6 +270,7 @@ def test_a_claim_for_one_pod_is_handed_on() -> None:
     assert world.until(60).phase(Pod, "p1") == "Running"
 
 
+@pytest.mark.slow
 def test_the_same_world_twice_writes_the_same_history() -> None:
     def digest() -> str:
         world = World(WAITS, *(make_claim(f"c{i}", storage_class="w") for i in range(6)), provisioning="1500ms")

@@ -62,6 +62,7 @@ def test_a_pod_that_was_slowed_down_and_is_alone_again_ends_when_its_work_is_don
     assert ends(cluster, "short", "long") == (40, 120)
 
 
+@pytest.mark.slow
 def test_speeds_that_no_float_can_hold_leave_no_trace_after_many_changes():
     cluster = cluster_of("Third")
     ended = []

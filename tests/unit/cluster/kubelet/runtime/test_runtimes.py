@@ -70,6 +70,7 @@ def test_measured_latencies_can_be_changed_one_by_one() -> None:
     assert running[0] == pytest.approx(2.1, abs=0.15)
 
 
+@pytest.mark.slow
 def test_experiments_find_the_file_beside_them_and_know_when_it_changes(file: Path, tmp_path: Path) -> None:
     make_trace(tmp_path, [{}])
     path = experiment_file(
