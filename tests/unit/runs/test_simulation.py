@@ -281,7 +281,7 @@ def test_dependencies_that_cannot_end_do_not_hang_a_run(tmp_path):
         ("w2", "unschedulable"),
     ]
     assert output.notes == (Mentions("1", "never submitted"),)
-    assert output.warnings == (Mentions("2", "loop", "w0", "w1"), Mentions("1", "w1", "77"))
+    assert output.warnings == (Mentions("2", "cycle", "w0", "w1"), Mentions("1", "w1", "77"))
 
 
 @POD_MODES
