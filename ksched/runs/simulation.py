@@ -137,7 +137,8 @@ class Simulation:
         options, configuration = spec.config["replay"], setup.scheduler
         assert configuration is not None
         self.cluster = cluster = (DirectCluster if direct else AssembledCluster)(setup, kernel)
-        _check_unchanged(spec, trace, configuration.source_hashes() | source_hashes(setup, cluster.features))
+        if spec.plugin_hashes:
+            _check_unchanged(spec, trace, configuration.source_hashes() | source_hashes(setup, cluster.features))
         self.scheduler: Scheduler = cluster.scheduler
         expected, table = expected_pods(trace), self.scheduler.cache.table
         for scheduler in cluster.schedulers:

@@ -23,6 +23,7 @@ from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes
 from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.specs import priority_classes, shapes_of
+from ksched.traces.trace import forget_traces, per_trace
 
 
 class Source(NamedTuple):
@@ -42,7 +43,8 @@ _kept: dict[tuple[str, str, TraceWindow | None], Trace] = {}
 
 def keep_trace(spec: RunSpec) -> None:
     """Keep a run's trace loaded for the life of this process. Otherwise only the last one is."""
-    _kept[spec.trace_source, spec.trace_edits, spec.trace_window] = trace_of(spec)
+    trace = _kept[spec.trace_source, spec.trace_edits, spec.trace_window] = trace_of(spec)
+    trace.kept_results = trace.kept_results or {}
 
 
 def trace_of(spec: RunSpec) -> Trace:
@@ -69,8 +71,9 @@ _cut = lru_cache(maxsize=1)(cut_window)
 
 def release_trace(trace: Trace) -> None:
     """Free the memory of a trace and of what was built from it. The next run loads it again."""
-    for cached in (_load, _cut, trace_source, shapes_of, expected_pods, shapes):
-        cached.cache_clear()
+    _load.cache_clear()
+    _cut.cache_clear()
+    forget_traces()
     forget_results()
     trace.unload()
 
@@ -81,7 +84,7 @@ def setup_source(setup: Setup, *, direct: bool) -> Source:
     return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), setup.seed, direct and setup.is_timed)
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> Source:
     """Build the objects of a trace. They are immutable, so runs that differ only in policy share them."""
     named = json.loads(options)
@@ -101,7 +104,7 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     return Source((*priority_classes(trace), *at_start), replay, tuple(changes))
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
     """Return the request shapes among the pods of a trace and how often each occurs."""
     distinct = shapes_of(trace)
@@ -110,7 +113,7 @@ def expected_pods(trace: Trace) -> tuple[ExpectedPod, ...]:
     )
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def shapes(trace: Trace) -> dict[Shape, int]:
     """Return the same request shapes in the form that :class:`StateSampler` takes."""
     found: Counter[Shape] = Counter()

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import lru_cache
 from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.traces.trace import Trace, column
+from ksched.traces.trace import Trace, column, per_trace
 
 _NAMED = 5
 
@@ -25,7 +24,7 @@ class Dependencies(NamedTuple):
     missing: tuple[tuple[int, int], ...] = ()
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def dependencies(trace: Trace) -> Dependencies:
     """Resolve the dependencies of a trace."""
     lists = trace.workloads.column("deps")

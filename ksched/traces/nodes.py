@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
@@ -18,7 +17,7 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.pod_metadata import label_text
 from ksched.traces.schema import PROPOSED_NODES, NodeEventKind
 from ksched.traces.times import first_submission
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Trace, column, per_trace, valid
 
 DEFAULT_MAX_PODS = 110
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
@@ -166,7 +165,7 @@ def _node(row: Row, max_pods: int, recorded: bool) -> dict[str, Any]:
 # ---------------------------------------------------------------------------------------------------- histories
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def _histories(trace: Trace) -> dict[int, list[Row]]:
     """Group the events by row of ``nodes``, in time order."""
     nodes, table = trace.nodes, trace.table("node_events")
@@ -232,7 +231,7 @@ class _Machine:
         self.hardware = self.hardware | changes
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def _at_start(trace: Trace) -> dict[int, _Machine]:
     """Return the initial state of each node that has events, by row."""
     origin = first_submission(trace)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
-from functools import cache, lru_cache
+from functools import cache
 from itertools import chain, pairwise
 from types import MappingProxyType
 from typing import Any, Literal, NamedTuple
@@ -25,7 +25,7 @@ from ksched.traces.pod_metadata import PodMetadata
 from ksched.traces.schema import ReplayMode
 from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns, workload_rows
 from ksched.traces.times import SERVICE_KINDS, cut_off, first_submission
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Trace, column, per_trace, valid
 
 _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
@@ -406,7 +406,7 @@ class _LogicalPods:
         return made
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def _lasting_work(trace: Trace, claims: bool) -> _LogicalPods:
     """Cache the logical pods, which the orders of all seeds share."""
     return _LogicalPods(trace, "inflate", claims)

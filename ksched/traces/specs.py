@@ -6,7 +6,6 @@ import json
 import math
 import re
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -24,7 +23,7 @@ from ksched.traces.build import MAX_US
 from ksched.traces.gpu_claims import GPU_CLAIM, gpu_template
 from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes
 from ksched.traces.schema import ConstraintOp
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Trace, column, per_trace, valid
 
 IMAGE = "workload"
 _SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
@@ -151,7 +150,7 @@ class Shapes:
         return {**affinity, "nodeAffinity": node}
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def shapes_of(trace: Trace) -> Shapes:
     """Return the cached shapes of a trace, so that its replays share their specs."""
     return Shapes(trace)

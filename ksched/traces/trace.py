@@ -7,8 +7,9 @@ import json
 import os
 import shutil
 from collections.abc import Callable, Mapping
+from functools import lru_cache, wraps
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar, cast
 
 import numpy as np
 import pyarrow as pa
@@ -22,6 +23,8 @@ from ksched.traces.validate import check_references, conform
 
 MANIFEST = "manifest.json"
 _LONG_TABLE = 50_000
+_last_results: list[Any] = []
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 class Trace:
@@ -33,6 +36,8 @@ class Trace:
         self._load = load
         self._tables: dict[str, pa.Table | None] = {}
         self._hash: str | None = None
+        self.kept_results: dict[object, Any] | None = None
+        """Set it to a dict to keep the results of :func:`per_trace` functions while other traces are used."""
 
     @classmethod
     def from_tables(cls, manifest: Manifest, tables: Mapping[str, pa.Table], where: str) -> Trace:
@@ -84,7 +89,7 @@ class Trace:
 
     def unload(self) -> None:
         """Release the tables that were read from files. They are read again when needed."""
-        self._tables = {}
+        self._tables, self.kept_results = {}, None
 
     def tables(self) -> dict[str, pa.Table]:
         """Return all tables of the trace, in the schema's order."""
@@ -106,6 +111,27 @@ class Trace:
         if table is None:
             raise InputError(f"table {name} is missing", where=self.where)
         return table
+
+
+def per_trace(function: _Function) -> _Function:
+    """Cache the last result of a function whose first argument is a trace, and the last for each kept trace."""
+    last = lru_cache(maxsize=1)(function)
+    _last_results.append(last)
+
+    @wraps(function)
+    def cached(trace: Trace, *args: Any, **keywords: Any) -> Any:
+        kept = trace.kept_results
+        if kept is not None and function not in kept:
+            kept[function] = lru_cache(maxsize=1)(function)
+        return (last if kept is None else kept[function])(trace, *args, **keywords)
+
+    return cast(_Function, cached)
+
+
+def forget_traces() -> None:
+    """Clear the caches of all :func:`per_trace` functions, except for kept traces."""
+    for last in _last_results:
+        last.cache_clear()
 
 
 def column(table: pa.Table, name: str, null: float = 0) -> np.ndarray[Any, Any]:

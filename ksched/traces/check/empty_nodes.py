@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -15,7 +14,7 @@ from ksched.objects.machinery.selectors import NodeSelector, node_selector_match
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.specs import cluster_nodes, shapes_of
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, per_trace
 
 Array = np.ndarray[Any, np.dtype[Any]]
 
@@ -54,7 +53,7 @@ class EmptyCluster:
         return result
 
 
-@lru_cache(maxsize=1)
+@per_trace
 def empty_cluster(trace: Trace) -> EmptyCluster:
     """Return the cached node kinds of a trace."""
     return EmptyCluster(trace)
