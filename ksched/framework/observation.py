@@ -7,12 +7,15 @@ policy trained on one cluster can read another.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from weakref import WeakKeyDictionary
+
 import numpy as np
 import numpy.typing as npt
 
 from ksched.framework.cycle import Cycle
 from ksched.objects import CPU, MEMORY
-from ksched.tables import WHOLE, NodeView, PodView
+from ksched.tables import NODE, WHOLE, NodeTable, NodeView, PodView
 
 Float32Array = npt.NDArray[np.float32]
 
@@ -62,38 +65,54 @@ def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Arr
 
 def of_nodes(cycle: Cycle, nodes: NodeView) -> Float32Array:
     """Return the part ``nodes`` of :func:`observe`."""
-    largest, devices = _max_capacity(cycle.cluster), nodes.devices
-    columns = np.empty((len(NODE_COLUMNS), len(nodes)), dtype=np.float64)
+    sizes, devices = _sizes(cycle), nodes.devices
+    columns = sizes.columns.copy() if nodes.everything else sizes.columns[:, nodes.select].copy()
     columns[0:2] = nodes.free_of((CPU, MEMORY))
     columns[2] = devices.milli_free
-    columns[3:5] = nodes.allocatable_of((CPU, MEMORY))
-    columns[5] = devices.capacity
-    columns[0:6] /= np.tile(largest, 2)[:, None]
-    columns[6] = devices.largest_free / WHOLE
-    columns[7] = devices.wholly_free * (WHOLE / largest[2])
-    return columns.clip(0, 1).T.astype(np.float32)
+    columns[6] = devices.largest_free
+    columns[7] = devices.wholly_free * (WHOLE / sizes.largest[2])
+    columns /= sizes.divisors
+    return np.minimum(np.maximum(columns, 0, out=columns), 1, out=columns).T.astype(np.float32)
 
 
 def of_pod(cycle: Cycle, pod: PodView) -> Float32Array:
     """Return the part ``pod`` of :func:`observe`."""
     gpu = pod.gpu
-    milli, share = (gpu.total_milli, gpu.milli / WHOLE) if gpu else (0, 0.0)
-    requests = np.array([pod.request(CPU), pod.request(MEMORY), milli]) / _max_capacity(cycle.cluster)
-    return np.array([*requests, share], dtype=np.float32).clip(0, 1)
+    requests = (pod.request(CPU), pod.request(MEMORY), gpu.total_milli if gpu else 0, gpu.milli if gpu else 0)
+    return _shares(requests, (*_sizes(cycle).largest, WHOLE))
 
 
 def of_queue(cycle: Cycle) -> Float32Array:
     """Return the part ``queue`` of :func:`observe`."""
-    queue, cluster = cycle.queue, cycle.cluster
-    requests = (
-        [queue.request(CPU).sum(), queue.request(MEMORY).sum(), queue.gpu_milli.sum()] if len(queue) else [0, 0, 0]
-    )
-    capacity = [*cluster.allocatable_of((CPU, MEMORY)).sum(1), cluster.devices.capacity.sum()]
-    shares = np.array(requests) / np.maximum(capacity, 1)
-    return np.array([*shares, len(queue) / (len(queue) + len(cluster))], dtype=np.float32).clip(0, 1)
+    queue, sizes = cycle.queue, _sizes(cycle)
+    if not len(queue):
+        return np.zeros(len(QUEUE_COLUMNS), dtype=np.float32)
+    requests = [sum(column.tolist()) for column in (queue.request(CPU), queue.request(MEMORY), queue.gpu_milli)]
+    return _shares((*requests, len(queue)), (*sizes.total, len(queue) + sizes.columns.shape[1]))
 
 
-def _max_capacity(cluster: NodeView) -> npt.NDArray[np.float64]:
-    """Return the most cpu, memory and milli of GPUs that a node has; at least 1."""
-    most = [*cluster.allocatable_of((CPU, MEMORY)).max(1, initial=1), cluster.devices.capacity.max(initial=1)]
-    return np.array(most, dtype=np.float64)
+def _shares(parts: Iterable[float], wholes: Iterable[float]) -> Float32Array:
+    return np.array([min(part / whole, 1) for part, whole in zip(parts, wholes, strict=True)], dtype=np.float32)
+
+
+class _Sizes:
+    """The capacities of a cluster's nodes: their ``columns``, and the ``largest`` and ``total`` cpu, memory and GPU."""
+
+    def __init__(self, cluster: NodeView, version: object) -> None:
+        self.version = version
+        self.columns = np.zeros((len(NODE_COLUMNS), len(cluster)))
+        self.columns[3:6] = capacity = np.vstack([cluster.allocatable_of((CPU, MEMORY)), cluster.devices.capacity])
+        self.largest: list[int] = capacity.max(1, initial=1).tolist()
+        self.total: list[int] = np.maximum(capacity.sum(1), 1).tolist()
+        self.divisors = np.array([*self.largest, *self.largest, WHOLE, 1], dtype=np.float64)[:, None]
+
+
+_known_sizes: WeakKeyDictionary[NodeTable, _Sizes] = WeakKeyDictionary()
+
+
+def _sizes(cycle: Cycle) -> _Sizes:
+    table = cycle._table
+    sizes, version = _known_sizes.get(table), (table.structure, table.logs[NODE].position)
+    if sizes is None or sizes.version != version:
+        sizes = _known_sizes[table] = _Sizes(cycle.cluster, version)
+    return sizes

@@ -1,16 +1,7 @@
-"""A Gymnasium environment over a run: an agent chooses the node of every pod (extra ``rl``).
+"""Gymnasium environments over a run: an agent chooses the node of every pod, or the next job (extra ``rl``).
 
-::
-
-    import ksched.gym
-
-    env = ksched.gym.make("quickstart", policy={"filter": ["GpuShare"]})
-    state, info = env.reset(seed=1)
-    state, reward, terminated, truncated, info = env.step(int(info["action_mask"].argmax()))
-
-It is the simulation of every experiment: the same arrivals, filters, reservation and binding, with the agent's choice
-in the place of the scores. :func:`make` says what can be set, :class:`~ksched.gym.environment.SchedulingEnv` what an
-episode is. Importing this module registers the environment as ``ksched/Scheduling-v0``.
+An episode is the simulation of any experiment, with the agent in the place of the scores or of the job policy.
+Importing this module registers ``ksched/Scheduling-v0`` and ``ksched/JobScheduling-v0``.
 """
 
 from __future__ import annotations
@@ -26,47 +17,71 @@ try:
 except ImportError as error:
     raise InputError("gymnasium is not installed", where="ksched.gym", hint="pip install 'ksched[rl]'") from error
 
+from ksched.framework.job_choice import JobChooser
 from ksched.gym.environment import ID, SchedulingEnv
+from ksched.gym.episodes import CALLER
+from ksched.gym.jobs import JOB_ID, JobSchedulingEnv
 from ksched.gym.rewards import Step
 
 _gymnasium.register(ID, "ksched.gym.environment:SchedulingEnv", order_enforce=False, disable_env_checker=True)
+_gymnasium.register(JOB_ID, "ksched.gym.jobs:JobSchedulingEnv", order_enforce=False, disable_env_checker=True)
 
 
 def make(
-    source: Path | str,
+    source: Any,
     *,
-    policy: Mapping[str, Any] | str | None = None,
+    action: str = "node",
+    nodes: Any = None,
+    policy: Any = None,
     reward: str | Callable[[Step], float] = "waiting",
     candidates: int | None = None,
+    window: int | None = None,
     only: Iterable[str] = (),
     replay: Mapping[str, Any] | None = None,
     cluster: Mapping[str, Any] | None = None,
     data: Path | str | None = None,
-) -> SchedulingEnv:
+) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
     Args:
-        source: A trace (folder or name) or an experiment file.
-        policy: For a trace, a policy as in an experiment file; its filters define the action mask. For an experiment, a
-            policy's name (default: the first).
-        replay: Replay options for a trace.
-        cluster: Cluster options for a trace.
-        only: ``axis=value`` selectors for an experiment; each episode samples one matching run.
+        source: An experiment file, or a workload as :func:`ksched.evaluate` takes it. Each episode samples
+            one of its draws or separate windows.
+        action: What the agent chooses: each pod's "node", or the "job" that starts next.
+        nodes: For a workload, as in :func:`ksched.evaluate`.
+        policy: For a workload, a policy as in :func:`ksched.evaluate`. Its filters define the mask of nodes, and it
+            places the pods of chosen jobs. For an experiment, a policy's name (default: the first).
         reward: "waiting" (per step; sums to minus the mean wait in seconds), a function of a :class:`Step`, or a metric
             such as "pending_p99" or "imbalance_mean.gpu" (at the end; negated if lower is better).
-        candidates: Limit the choice to this many nodes with the policy's highest scores.
+        candidates: Limit the choice of nodes to this many with the policy's highest scores.
+        window: The number of waiting jobs to choose from (default: 32).
+        only: ``axis=value`` selectors for an experiment; each episode samples one matching run.
+        replay: Replay options for a workload.
+        cluster: Cluster options for a workload.
+        data: The folder of public traces (default: $KSCHED_DATA).
+
+    Returns:
+        A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
+
+    Raises:
+        InputError: An argument is invalid, or does not apply to the action.
+
+    Examples:
+        >>> import ksched.gym
+        >>> env = ksched.gym.make({"generate": {"nodes": 6, "pods": 20}}, action="job", window=8)
+        >>> state, info = env.reset(seed=1)
+        >>> state["jobs"].shape, info["action_mask"].shape
+        ((8, 7), (9,))
+        >>> state, reward, terminated, truncated, info = env.step(info["action_mask"].argmax())
+        >>> env.close()
     """
-    return _gymnasium.make(
-        ID,
-        source=source,
-        policy=policy,
-        reward=reward,
-        candidates=candidates,
-        only=tuple(only),
-        replay=replay,
-        cluster=cluster,
-        data=data,
-    )  # type: ignore[return-value]
+    if action not in ("node", "job"):
+        raise InputError(f'action={action!r}: expected "node" or "job"', where=CALLER)
+    sizes = {name: size for name, size in (("candidates", candidates), ("window", window)) if size is not None}
+    if (other := "window" if action == "node" else "candidates") in sizes:
+        raise InputError(f"{other}= does not apply to action={action!r}", where=CALLER)
+    keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
+    env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **sizes)
+    return env  # type: ignore[no-any-return]
 
 
-__all__ = ["ID", "SchedulingEnv", "Step", "make"]
+__all__ = ["ID", "JOB_ID", "JobChooser", "JobSchedulingEnv", "SchedulingEnv", "Step", "make"]

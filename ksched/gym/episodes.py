@@ -10,27 +10,30 @@ from typing import Any
 import numpy as np
 
 from ksched.errors import InputError
-from ksched.experiments.file import FILE, load_experiment
+from ksched.evaluation.run import inline_experiment
+from ksched.experiments.file import FILE, Experiment, load_experiment
 from ksched.experiments.identity import canonical_json
+from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
-from ksched.inspection.session import spec_of_trace
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.source import trace_of
 
+CALLER = "ksched.gym.make"
 _DRAWN_SEEDS = (2**32, 2**33)
 """The seed range of unseeded episodes, chosen to avoid the usual evaluation seeds."""
 
 
 class Episodes:
-    """The runs an environment chooses from: those of an experiment file, or the one of a trace.
+    """The runs an environment chooses from: those of an experiment file, or of a workload and its replicates.
 
     They have one policy. Their seeds do not count: every episode gets its own.
     """
 
     def __init__(
         self,
-        source: Path | str,
+        source: Any,
         *,
+        nodes: Any,
         only: Iterable[str],
         policy: Mapping[str, Any] | str | None,
         replay: Mapping[str, Any] | None,
@@ -39,28 +42,30 @@ class Episodes:
     ) -> None:
         path = Path(source) if isinstance(source, str | Path) else None
         if path is not None and (path.is_file() or (path / FILE).is_file()):
-            if replay or cluster or isinstance(policy, Mapping):
+            if replay or cluster or nodes is not None or isinstance(policy, Mapping):
                 raise InputError(
                     "an experiment file already defines the replay and the cluster",
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            self._runs = _of_experiment(path, policy, only, data)
+            self.runs = _of_experiment(path, policy, only, data)
         else:
             if [*only]:
                 raise InputError("only= chooses among the runs of an experiment file", where=str(source))
-            run = spec_of_trace(
-                source, policy=policy, replay=replay, cluster=cluster, data=data, caller="ksched.gym.make"
-            )
-            self._runs = [run]
-        self.nodes = max(trace_of(run).nodes.num_rows for run in self._runs)
+            given = {"replay": replay, "cluster": cluster}
+            keys = {"name": "gym", **{key: value for key, value in given.items() if value}}
+            experiment = inline_experiment({"agent": policy}, source, nodes, (), Inputs(), keys, CALLER)
+            self.runs = _distinct_runs(experiment, (), data)
+        if any(run.external for run in self.runs):
+            raise InputError("an agent cannot act for an external scheduler", where=CALLER)
+        self.nodes = max(trace_of(run).nodes.num_rows for run in self.runs)
         """The most nodes that any of the traces has."""
 
-    def choose(self, seed: int | None, rng: np.random.Generator) -> RunSpec:
-        """The run of the next episode, with ``seed`` if one is given."""
+    def choose(self, seed: int | None, rng: np.random.Generator) -> tuple[int, RunSpec]:
+        """Return the number of the next episode's run, and that run with ``seed`` if one is given."""
         drawn = int(rng.integers(*_DRAWN_SEEDS))
-        run = self._runs[int(rng.integers(len(self._runs)))]
-        return replace(run, seed=drawn if seed is None else seed)
+        number = int(rng.integers(len(self.runs)))
+        return number, replace(self.runs[number], seed=drawn if seed is None else seed)
 
 
 def _of_experiment(
@@ -70,5 +75,9 @@ def _of_experiment(
     chosen = [*only]
     if policy is not None or not any(one.startswith("policy=") for one in chosen):
         chosen.append(f"policy={policy or experiment.axes['policy'].names[0]}")
-    plan = make_plan(experiment, only=chosen, data=None if data is None else Path(data))
+    return _distinct_runs(experiment, chosen, data)
+
+
+def _distinct_runs(experiment: Experiment, only: Iterable[str], data: Path | str | None) -> list[RunSpec]:
+    plan = make_plan(experiment, only=[*only], data=None if data is None else Path(data))
     return [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]

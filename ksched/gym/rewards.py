@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Protocol
 
-from ksched.accounting.states import COMPLETED
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.analysis.primary import find_name
@@ -29,21 +28,23 @@ class Step:
 
     Attributes:
         number: The step's number in the episode, from 1.
-        decision: The action's result, with ``pod`` and ``node``.
+        decision: The action's result, with ``pod`` and ``node``; None if the agent chooses jobs.
         elapsed_s: Virtual time elapsed.
         waited_s: Wait accumulated by all pods during the step.
         waiting: The number of pending pods.
         pods: The total number of pods in the run.
         nodes: A live view of all nodes; read it before the next step.
+        job: The name of the job that the action started, if the agent chooses jobs.
     """
 
     number: int
-    decision: Decision
+    decision: Decision | None
     elapsed_s: float
     waited_s: float
     waiting: int
     pods: int
     nodes: NodeView = field(repr=False)
+    job: str | None = None
 
 
 @dataclass
@@ -68,7 +69,8 @@ class Episode:
     @cached_property
     def did_less_work(self) -> bool:
         """Whether a replay with times delivered less than the reference, which is simulated only if it may have."""
-        if not self.tables.run.pending_time_meaningful or (self.tables.replicas["state"] == COMPLETED).all():
+        ledger = self.simulation.recorder.ledger
+        if ledger is None or ledger.log.all_completed:
             return False
         meter = WorkMeter()
         meter.add("agent", self.tables)

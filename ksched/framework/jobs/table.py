@@ -18,7 +18,7 @@ from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, In
 from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
-_GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
+GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
 
 
 def _read_only(values: AnyArray) -> AnyArray:
@@ -122,7 +122,7 @@ class JobTable:
     def gpus(self) -> FloatArray:
         """The GPUs of one pod, however they are requested."""
         capacity = self._store.capacity
-        per_unit = np.array([_GPUS_PER_UNIT.get(name, 0.0) for name in capacity.resources])
+        per_unit = np.array([GPUS_PER_UNIT.get(name, 0.0) for name in capacity.resources])
         return _read_only(capacity.requests[self.shape] @ per_unit)
 
     @cached_property

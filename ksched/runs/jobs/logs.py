@@ -12,6 +12,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.accounting.arrays import nullable_floats
+from ksched.accounting.states import COMPLETED
 from ksched.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
 from ksched.objects import CPU, Pod
 from ksched.objects.job_identity import job_name
@@ -66,6 +67,11 @@ class ReplicaLog:
         self._t_end[row], self._state.codes[row] = t_us, self._state.code(state)
         if reason is not None:
             self._reason[row] = reason
+
+    @property
+    def all_completed(self) -> bool:
+        """Whether every replica submitted so far has completed."""
+        return all(self._state[row] == COMPLETED for row in range(self._rows))
 
     def _write(self) -> None:
         """Move the buffered submissions to the columns."""

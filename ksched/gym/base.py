@@ -1,0 +1,220 @@
+"""The life of an episode, whatever its actions are."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, Generic, TypeVar
+
+import gymnasium
+import numpy as np
+import numpy.typing as npt
+
+from ksched.errors import InputError
+from ksched.framework import Decision
+from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.job_choice import is_valid
+from ksched.gym.episodes import CALLER, Episodes
+from ksched.gym.rewards import Episode, OfResults, Step, reward_of
+from ksched.runs.direct.cluster import full_model_reasons
+from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
+from ksched.runs.feature import Setup
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import Simulation, setup_of
+from ksched.tables import NodeView
+from ksched.tables.arrays import BoolArray
+from ksched.units import SECOND
+
+_MAX_KEPT = 64
+"""The most runs whose traces stay loaded between episodes."""
+State = dict[str, npt.NDArray[np.float32]]
+Transition = tuple[State, float, bool, bool, dict[str, Any]]
+
+
+class PausedRun:
+    """A simulation that pauses before each of the agent's decisions.
+
+    Attributes:
+        mask: The valid actions, or None once the run is over.
+        decision: The result of the last action, if that was to choose a node.
+        job: The job that the last action started.
+    """
+
+    def __init__(self, simulation: Simulation) -> None:
+        if simulation.scheduler.peers:
+            raise InputError("this run has several schedulers, but an agent supports only one", where=CALLER)
+        self.simulation = simulation
+        self.mask: BoolArray | None = None
+        self._since, self._waited = simulation.cluster.kernel.now, 0
+        self.decision: Decision | None = None
+        self.job: str | None = None
+        simulation.retry_in_bulk()
+
+    def advance(self, action: int) -> tuple[int, int]:
+        """Apply an action, valid or not, and run to the next decision. Return the time and wait that passed (ns)."""
+        with ignoring_division_by_zero:
+            self._act(action)
+        now = self.simulation.cluster.kernel.now
+        passed, self._since, self._waited = (now - self._since, self._waited), now, 0
+        return passed
+
+    def _next_event(self) -> bool:
+        """Process an event, and return whether the run goes on. The events that pause it take no time."""
+        kernel = self.simulation.cluster.kernel
+        waiting, before = self.waiting(), kernel.now
+        goes_on = self.simulation.step()
+        self._waited += waiting * (kernel.now - before)
+        return goes_on
+
+    def _act(self, action: int) -> None:
+        raise NotImplementedError
+
+    def waiting(self) -> int:
+        """Count the pods that wait."""
+        raise NotImplementedError
+
+    def observe(self) -> tuple[State, dict[str, Any]]:
+        """Return the state and ``info`` of the pending decision."""
+        raise NotImplementedError
+
+    def close(self) -> None:
+        """Release the run."""
+        self.simulation.cluster.close()
+
+
+RunT = TypeVar("RunT", bound=PausedRun)
+
+
+class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
+    """An environment with one run per episode, on the direct path if the run can take it."""
+
+    metadata = {"render_modes": []}  # noqa: RUF012  Gymnasium's own declaration
+
+    def __init__(
+        self, episodes: Episodes, reward: str | Callable[[Step], float], actions: int, render_mode: str | None
+    ) -> None:
+        if render_mode is not None:
+            raise InputError(f"there is no render mode {render_mode!r}", where=CALLER)
+        self.render_mode = None
+        self.action_space = gymnasium.spaces.Discrete(actions)
+        self._episodes, self._reward, self._actions = episodes, reward_of(reward), actions
+        self._run: RunT | None = None
+        self._setups: dict[int, Setup] = {}
+        self._needs_full_model = False
+
+    def _set_shapes(self, **shapes: tuple[int, ...]) -> None:
+        self._shapes = shapes
+        boxes = {name: gymnasium.spaces.Box(0, 1, shape, np.float32) for name, shape in shapes.items()}
+        self.observation_space = gymnasium.spaces.Dict(**boxes)  # type: ignore[arg-type, assignment]
+
+    def _with_agent(self, spec: RunSpec) -> RunSpec:
+        return spec
+
+    def _paused(self, simulation: Simulation) -> RunT:
+        """Run a new simulation up to the first decision."""
+        raise NotImplementedError
+
+    def reset(self, *, seed: int | None = None, options: dict[str, Any] | None = None) -> tuple[State, dict[str, Any]]:
+        """Start an episode.
+
+        Args:
+            seed: Reproduces the experiment's run with that seed. By default a new seed is drawn.
+            options: Not used.
+
+        Returns:
+            The first state and ``info``.
+        """
+        super().reset(seed=seed)
+        number, spec = self._episodes.choose(seed, self.np_random)
+        if not isinstance(self._reward, OfResults):  # nothing will read the table
+            spec = replace(spec, config=spec.config | {"replay": spec.config["replay"] | {"decisions": "none"}})
+        if number not in self._setups:
+            if len(self._setups) == _MAX_KEPT:
+                self._setups.popitem()
+            self._setups[number] = setup = setup_of(self._with_agent(spec))
+            setup.trace().kept_results = {}
+        self._spec, self._setup = spec, replace(self._setups[number], seed=spec.seed)
+        self._taken, self._earned = list[int](), 0.0
+        try:
+            with watching_for_handovers():
+                return self._observe(self._replay())
+        except NeedsFullModel:
+            self._needs_full_model = True
+            return self._observe(self._replay())
+
+    def step(self, action: np.int64) -> Transition:
+        """Apply an action and advance to the agent's next decision.
+
+        Returns:
+            The state, the reward, whether the run has ended, whether a horizon has cut it off, and ``info``.
+
+        Raises:
+            gymnasium.error.ResetNeeded: No episode is in progress.
+        """
+        if self._run is None:
+            raise gymnasium.error.ResetNeeded("the episode is over: call reset()")
+        try:
+            with watching_for_handovers():
+                transition = self._step(self._run, int(action))
+        except NeedsFullModel:
+            self._needs_full_model = True
+            transition = self._step(self._replay(), int(action))
+        self._taken.append(int(action))
+        self._earned += transition[1]
+        if transition[2] or transition[3]:
+            self.close()
+        return transition
+
+    def _replay(self) -> RunT:
+        """Simulate the episode up to the present. Both paths give the same states, so the actions stay valid."""
+        self.close()
+        spec, setup = replace(self._spec, plugin_hashes={}), self._setup  # its plugins are loaded and cannot change
+        direct = not (self._needs_full_model or any(full_model_reasons(setup)))
+        with ignoring_division_by_zero:
+            self._run = run = self._paused(Simulation(spec, lambda done, total: None, setup=setup, direct=direct))
+        for action in self._taken:
+            run.advance(action)
+        return run
+
+    def _step(self, run: RunT, action: int) -> Transition:
+        simulation, reward, invalid = run.simulation, 0.0, False
+        if run.mask is not None:
+            invalid = not is_valid(action, run.mask)
+            elapsed, waited = run.advance(action)
+            reward = self._reward.after(
+                Step(
+                    number=len(self._taken) + 1,
+                    decision=run.decision,
+                    elapsed_s=elapsed / SECOND,
+                    waited_s=waited / SECOND,
+                    waiting=run.waiting(),
+                    pods=simulation.pods,
+                    nodes=NodeView(simulation.scheduler.cache.table),
+                    job=run.job,
+                )
+            )
+        (state, info), over = self._observe(run), run.mask is None
+        info["invalid_action"] = invalid
+        truncated = over and simulation.reached_horizon
+        if over:
+            reward += self._reward.at_end(Episode(self._spec, simulation, self._earned + reward, truncated))
+            info["run_seed"] = self._spec.seed
+        return state, reward, over and not truncated, truncated, info
+
+    def _observe(self, run: RunT) -> tuple[State, dict[str, Any]]:
+        info = {"time_s": run.simulation.cluster.kernel.now / SECOND, "action_mask": self.action_masks()}
+        if run.mask is None:
+            return {name: np.zeros(shape, dtype=np.float32) for name, shape in self._shapes.items()}, info
+        state, more = run.observe()
+        return state, info | more
+
+    def action_masks(self) -> BoolArray:
+        """Return the valid actions, for sb3-contrib's MaskablePPO; all True after the episode."""
+        mask = None if self._run is None else self._run.mask
+        return np.ones(self._actions, dtype=np.bool_) if mask is None else mask
+
+    def close(self) -> None:
+        """Release the run; safe to call repeatedly."""
+        run, self._run = self._run, None
+        if run is not None:
+            run.close()

@@ -1,0 +1,153 @@
+"""JobSchedulingEnv: a run in which an agent chooses the job that starts next."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from copy import deepcopy
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ksched.errors import InputError
+from ksched.framework import JobTable
+from ksched.framework.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
+from ksched.framework.protocols import job_stage
+from ksched.gym.base import EpisodeEnv, PausedRun, State
+from ksched.gym.episodes import CALLER, Episodes
+from ksched.gym.rewards import WAITING, Step
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import Simulation
+
+JOB_ID = "ksched/JobScheduling-v0"
+"""The id of the environment that chooses jobs."""
+_MAX_WINDOW = 4096
+
+
+class Agent(JobChooser):
+    """The job policy of an episode. It hands each choice to the environment's caller."""
+
+    name = "Agent"
+    ask: Callable[[tuple[Choice, JobTable]], int | None]
+
+    def _next_row(self, choice: Choice, jobs: JobTable) -> int | None:
+        return self.ask((choice, jobs))
+
+
+class _JobRun(PausedRun):
+    """Runs the simulation in a greenlet, so that it can pause within a plan, as a trained policy would decide there."""
+
+    def __init__(self, simulation: Simulation, window: int) -> None:
+        super().__init__(simulation)
+        self._pods = simulation.recorder.pods
+        self._greenlet = _greenlet_class()(self._run)
+        if not simulation.recorder.keeps_decisions:
+            simulation.scheduler.omit_explanations()
+        assert simulation.scheduler.jobs is not None
+        agent = simulation.scheduler.jobs.planner.policies[-1]
+        agent.window, agent.ask = window, lambda question: self._greenlet.parent.switch(question)
+        self._resume()
+
+    def waiting(self) -> int:
+        return self._pods.pending
+
+    def _run(self, *_: object) -> None:
+        while self._next_event():
+            pass
+
+    def _resume(self, row: int | None = None) -> None:
+        self.mask = None
+        self._greenlet.gr_context = self._greenlet.parent.gr_context  # has NumPy's error state, and the handovers
+        question = self._greenlet.switch(row)
+        if question is not None:
+            self.choice, self.jobs = question
+            self.mask = self.choice.mask
+
+    def _act(self, action: int) -> None:
+        assert self.mask is not None
+        row = self.choice.rows.item(action) if is_valid(action, self.mask[:-1]) else None
+        self.job = None if row is None else self.jobs.pod(row).job
+        self._resume(row)
+
+    def observe(self) -> tuple[State, dict[str, Any]]:
+        return self.choice.state, {}
+
+    def close(self) -> None:
+        self._greenlet.throw()
+        super().close()
+
+
+def _greenlet_class() -> Any:
+    try:
+        from greenlet import greenlet
+    except ImportError as error:
+        raise InputError("greenlet is not installed", where=CALLER, hint="pip install 'ksched[rl]'") from error
+    return greenlet
+
+
+class JobSchedulingEnv(EpisodeEnv[_JobRun]):
+    """A Gymnasium environment in which the agent chooses the job that starts next, whenever a waiting job fits.
+
+    **State**: ``jobs`` float32[window, 7] and ``cluster`` float32[5], as :class:`JobChooser` describes them.
+    **Action**: a slot, or ``window`` to wait until a job arrives or ends. ``action_masks()`` and
+    ``info["action_mask"]`` mark the jobs that fit, and waiting while some job runs. An action whose mask is False
+    counts as waiting, and ``info["invalid_action"]`` is True.
+
+    ``info`` also has ``time_s``, and at the end ``run_seed``. The arguments are those of :func:`make`. An episode must
+    stay in the thread that reset it.
+    """
+
+    def __init__(
+        self,
+        source: Any,
+        *,
+        nodes: Any = None,
+        policy: Any = None,
+        reward: str | Callable[[Step], float] = WAITING,
+        window: int = WINDOW,
+        only: Iterable[str] = (),
+        replay: Mapping[str, Any] | None = None,
+        cluster: Mapping[str, Any] | None = None,
+        data: Path | str | None = None,
+        render_mode: str | None = None,
+    ) -> None:
+        if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
+            raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
+        episodes = Episodes(source, nodes=nodes, only=only, policy=policy, replay=replay, cluster=cluster, data=data)
+        for run in episodes.runs:
+            _check_run(run)
+        super().__init__(episodes, reward, window + 1, render_mode)
+        self._set_shapes(cluster=(len(CLUSTER_COLUMNS),), jobs=(window, len(JOB_COLUMNS)))
+
+    def _with_agent(self, spec: RunSpec) -> RunSpec:
+        assert spec.scheduler is not None
+        data = deepcopy(spec.scheduler.data)
+        data["profiles"] = data.get("profiles") or [{}]
+        for profile in data["profiles"]:
+            point = profile.setdefault("plugins", {}).setdefault("multiPoint", {})
+            point["enabled"] = [*point.get("enabled", ()), {"name": f"{__name__}:{Agent.__name__}"}]
+        return replace(spec, scheduler=replace(spec.scheduler, data=data))
+
+    def _paused(self, simulation: Simulation) -> _JobRun:
+        return _JobRun(simulation, self._actions - 1)
+
+    def __del__(self) -> None:
+        with suppress(Exception):  # the garbage collector cannot free a paused greenlet
+            self.close()
+
+    def job_names(self) -> list[str]:
+        """Return the names of the jobs in the occupied slots for the pending decision."""
+        run = self._run
+        return [] if run is None or run.mask is None else [run.jobs.pod(row).job for row in run.choice.rows]
+
+
+def _check_run(run: RunSpec) -> None:
+    assert run.scheduler is not None
+    if run.trace["mode"] != "timestamp":
+        hint = 'use a trace with times, and replay={"mode": "timestamp"}'
+        raise InputError(f"jobs do not wait in the replay mode {run.trace['mode']}", where=CALLER, hint=hint)
+    for profile in run.scheduler.load().profiles:
+        for plugin in (enabled.plugin for enabled in profile.points["jobs"]):
+            if job_stage(plugin.cls) in ("allocate", "backfill"):
+                hint = "give a placement policy, such as BestFit"
+                raise InputError(f"the agent and {plugin.name} would both start jobs", where=CALLER, hint=hint)

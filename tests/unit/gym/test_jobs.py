@@ -1,0 +1,155 @@
+"""An agent that chooses jobs: its observation, and the same run from a plugin that chooses as it does."""
+
+import gc
+import math
+import weakref
+
+import numpy as np
+import pandas as pd
+import pytest
+
+gymnasium = pytest.importorskip("gymnasium", reason="needs the extra rl")
+
+from gymnasium.utils.env_checker import check_env  # noqa: E402
+
+import ksched.gym  # noqa: E402
+from ksched.errors import InputError, PluginError  # noqa: E402
+from ksched.framework.job_choice import JobChooser  # noqa: E402
+from ksched.inspection.session import start_trace  # noqa: E402
+
+JOBS = pd.DataFrame(
+    {"job": [*"abcde"], "submit": [0, 1, 1, 1, 1], "cpu": [2, 4, 2, 1, 1], "mem_gb": 1, "run": [100, 10, 50, 30, 20]}
+)
+NODES = pd.DataFrame({"name": ["n0"], "cpu": 4, "mem_gb": 16})
+REPLAY = {"estimates": "run-time"}
+
+
+def make(**keys):
+    return ksched.gym.make(JOBS, **{"nodes": NODES, "action": "job", "replay": REPLAY, **keys})
+
+
+class Shortest(JobChooser):
+    name = "Shortest"
+
+    def choose(self, state, mask):
+        return np.where(mask[:-1], state["jobs"][:, 2], 2).argmin()
+
+
+SHORTEST = Shortest()
+
+
+def episode(env, choose=SHORTEST.choose):
+    (state, info), total, ends = env.reset(seed=1), 0.0, (False, False)
+    while not any(ends):
+        state, reward, *ends, info = env.step(choose(state, info["action_mask"]))
+        total += reward
+    return total, ends
+
+
+def test_gymnasium_accepts_it():
+    check_env(make())
+
+
+def test_the_observation():
+    env = make(window=5)
+    state, info = env.reset(seed=1)
+    assert info["action_mask"].tolist() == [1, 0, 0, 0, 0, 0]  # nothing runs, so there is nothing to wait for
+    state, *_, info = env.step(0)
+    assert env.job_names() == [*"bcde"]
+    assert info["action_mask"].tolist() == [0, 1, 1, 1, 0, 1]
+    longest = math.log1p(30 * 86_400)
+    assert state["jobs"][1] == pytest.approx([1, 0, math.log(51) / longest, 0.5, 1 / 16, 0, 0.5])
+    assert state["cluster"] == pytest.approx([0.5, 15 / 16, 1, 4 / 9, math.log(100) / longest])
+    assert not state["jobs"][4].any()
+
+
+def test_a_short_window_prefers_the_jobs_that_fit():
+    env = make(window=2)
+    env.reset(seed=1)
+    env.step(0)
+    assert env.job_names() == ["c", "d"]
+
+
+@pytest.mark.parametrize(("action", "invalid"), [(32, False), (0, True), (20, True), (-1, True)])
+def test_waiting_lasts_until_a_job_ends(action, invalid):
+    env = make()
+    env.reset(seed=1)
+    env.step(0)
+    _, reward, *_, info = env.step(action)
+    assert (info["time_s"], reward, info["invalid_action"]) == (100, -4 * 99 / 5, invalid)
+
+
+def test_the_return_is_the_mean_wait_of_the_same_policy_as_a_plugin():
+    started = []
+    episode(make(reward=lambda step: started.append(step.job) or 0))
+    assert started == [*"aedcb"]
+    result = ksched.evaluate([Shortest, "ShortestJobFirst"], JOBS, nodes=NODES, replay=REPLAY, progress=False)
+    assert result.summary("job_wait_mean")["job_wait_mean"].tolist() == [(30 + 99) / 5] * 2
+    assert episode(make())[0] == episode(make(reward="job_wait_mean"))[0] == pytest.approx(-(30 + 99) / 5)
+
+
+def test_refusing_a_job_does_not_pay():
+    def never_b(state, mask):
+        return np.append(mask[:-1] & (state["jobs"][:, 3] < 1), True).argmax()
+
+    assert episode(make(reward="job_wait_mean"), never_b)[0] < 10 * episode(make())[0]
+
+
+def test_a_horizon_truncates():
+    assert episode(make(replay={"horizon": "40s"}))[1] == [False, True]
+
+
+class ReadsConditions:
+    name = "ReadsConditions"
+
+    def filter(self, cycle, pod, nodes):
+        assert pod.job != "c" or pod.pod.status.container_statuses is not self
+
+
+@pytest.mark.parametrize("action", ["node", "job"])
+def test_an_episode_moves_to_the_full_model_when_a_plugin_needs_it(action):
+    def first(state, mask):
+        return mask.argmax()
+
+    env = make(action=action, policy=ReadsConditions)
+    env.reset(seed=1)
+    assert not env._run.simulation.cluster.runs_kubelets
+    assert episode(env, first) == episode(make(action=action), first)
+    env.reset(seed=1)
+    assert env._run.simulation.cluster.runs_kubelets
+
+
+def test_an_abandoned_episode_is_freed():
+    env = make()
+    env.reset(seed=1)
+    run = weakref.ref(env._run)
+    del env
+    gc.collect()
+    assert run() is None
+
+
+def test_a_plugin_that_ignores_the_mask_fails():
+    class Last(JobChooser):
+        name = "Last"
+
+        def choose(self, state, mask):
+            return 7
+
+    with pytest.raises(PluginError, match=r"returned 7, expected one of \[0\]"):
+        start_trace(JOBS, nodes=NODES, policy=Last).output()
+
+
+@pytest.mark.parametrize(
+    ("keys", "message"),
+    [
+        ({"action": "pod"}, '"node" or "job"'),
+        ({"window": 0}, "from 1 to"),
+        ({"candidates": 2}, "does not apply"),
+        ({"action": "node", "window": 2}, "does not apply"),
+        ({"policy": "Backfill"}, "both start jobs"),
+        ({"replay": {"mode": "inflate"}}, "do not wait"),
+    ],
+)
+def test_wrong_arguments(keys, message):
+    with pytest.raises(InputError, match=message):
+        make(**keys)
