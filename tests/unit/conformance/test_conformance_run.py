@@ -179,7 +179,7 @@ def test_a_case_that_cannot_be_evaluated_is_a_disagreement_in_everything(lines: 
 def test_a_case_without_expectation_is_a_disagreement(lines: list[dict[str, Any]]) -> None:
     result = check_case({"case": lines[0]["case"]})
     assert not result.agrees
-    assert "no expect" in result.error
+    assert "no key 'expect'" in result.error
     assert "error" not in json.loads(result.line)
 
 

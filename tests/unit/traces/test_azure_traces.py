@@ -66,7 +66,7 @@ def test_buckets_of_vm_sizes_are_counted_where_they_are_open(tmp_path: Path) -> 
     assert column(trace, "pods", "run_us") == [600 * S, 2591400 * S]
     assert trace.manifest.changes["cores >24, taken for 30"] == 1
     path.write_text(rows[0].replace("4,32", "four,32"))
-    with pytest.raises(InputError, match="cores 'four' is no number"):
+    with pytest.raises(InputError, match="cores 'four' is not a number"):
         load_trace("azure-vm", data=path)
 
 

@@ -25,7 +25,7 @@ def test_settings_fitted_to_a_trace_make_one_like_it() -> None:
 
 
 def test_too_few_jobs_or_no_times_are_no_ground_for_a_fit() -> None:
-    with pytest.raises(InputError, match="a fit takes 90 jobs"):
+    with pytest.raises(InputError, match="a fit needs 90 jobs"):
         fit(trace([{}], [{"t_submit": t * S} for t in range(50)]))
     with pytest.raises(InputError, match="no times to fit"):
         fit(trace(time_quality="none"))

@@ -93,7 +93,7 @@ def test_a_file_of_several_is_missing(lacks: str, message: str, tmp_path: Path) 
         read("philly", tmp_path, {name: text for name, text in PHILLY.items() if name != lacks})
 
 
-@pytest.mark.parametrize(("content", "message"), [(b"\x1f\x8b\x08 cut", "gzip"), (b"[{", "damaged or cut"),
+@pytest.mark.parametrize(("content", "message"), [(b"\x1f\x8b\x08 cut", "gzip"), (b"[{", "damaged or truncated"),
                                                   (b"version https://git-lfs.github.com/spec/v1", "Git LFS"),
                                                   (b"{}", "is not Philly's log")])  # fmt: skip
 def test_a_download_that_is_none(content: bytes, message: str, tmp_path: Path) -> None:

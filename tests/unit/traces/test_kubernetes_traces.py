@@ -106,7 +106,7 @@ def test_an_audit_log_without_specs_says_which_level_it_needs(tmp_path: Path) ->
         load_trace("audit-log", data=path)
     assert "RequestResponse" in (caught.value.hint or "")
     path.write_text("{}\nnot json\n")
-    with pytest.raises(InputError, match="no audit event") as caught:
+    with pytest.raises(InputError, match="not an audit event") as caught:
         load_trace("audit-log", data=path)
     assert caught.value.where == f"{path}:2"
 

@@ -129,7 +129,7 @@ FAULTS = [
     ("half a GPU count", changed("2,1000,V100", "1.5,1000,V100"), ":3: column num_gpu: '1.5' is not a whole number"),
     ("not a number", changed("p-2,2000", "p-2,nan"), ":4: column cpu_milli: 'nan' is not a number"),
     ("a negative request", changed("p-2,2000", "p-2,-2000"), ":4: column cpu_milli: -2000 is negative"),
-    ("an absurd request", changed("p-2,2000", "p-2,99999999999"), ":4: column cpu_milli: 99999999999 is absurdly"),
+    ("an absurd request", changed("p-2,2000", "p-2,99999999999"), ":4: column cpu_milli: 99999999999 is implausibly"),
     ("a negative time", changed("200,300,", "-5,300,"), ":4: column creation_time: -5 is negative"),
     ("a time beyond int64", changed("200,300,", "200,9300000000,"), ":4: time 9300000000 s is outside"),
     ("a word for a time", changed("100,400,100", "100,400,never"), ":3: column scheduled_time: 'never'"),
@@ -201,7 +201,7 @@ class TestReal:
         assert low.severity == "warning"
         assert low.numbers["peak_pods"] == 56
         assert 0.005 < low.numbers["peak_gpu_fraction"] < 0.015
-        assert "every policy will tie" in low.message
+        assert "all policies will tie" in low.message
         assert findings["duplicate-rows"].numbers["pods"] == 45
         assert findings["never-ran"].numbers["pods"] == 897
         assert "infeasible" not in findings

@@ -169,7 +169,7 @@ def test_what_is_no_table_or_has_a_used_column_twice_is_refused():
     for value in (np.ones((2, 2)), 5, [1, 2]):
         with pytest.raises(InputError, match="expected a table"):
             from_jobs(value)
-    with pytest.raises(InputError, match="cpus is there twice"):
+    with pytest.raises(InputError, match="cpus occurs twice"):
         from_jobs(pd.concat([PLAIN, PLAIN[["cpus"]] * 2], axis=1))
 
 

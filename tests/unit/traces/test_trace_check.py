@@ -36,7 +36,7 @@ def test_peak_load_counts_what_runs_at_once_releasing_before_claiming() -> None:
 def test_a_load_far_below_capacity_is_a_warning_that_policies_tie() -> None:
     finding = found(trace([{"count": 100}], [{"t_submit": t * S} for t in (0, 5, 200)]))["low-load"]
     assert finding.severity == "warning"
-    assert finding.message == Mentions("policy", "tie")
+    assert finding.message == Mentions("policies", "tie")
     assert finding.numbers["peak_cpu_fraction"] == pytest.approx(2 / 800)
 
 
@@ -71,7 +71,7 @@ def test_no_tie_is_promised_where_a_pod_may_wait_below_capacity(what: str, nodes
     findings = found(trace(nodes, pods))
     assert "low-load" not in findings
     message = findings["offered-load"].message
-    assert "still pods may wait" in message
+    assert "pods may still wait" in message
     assert short in message
 
 
@@ -201,10 +201,10 @@ HINTS = [
         "time-unit",
         "spans 0.000159 s",
     ),
-    ("pods that ask for nothing", [{"cpu_milli": 0.0, "memory_b": 0}, {}], "zero-request", "1 of them for nothing"),
+    ("pods that ask for nothing", [{"cpu_milli": 0.0, "memory_b": 0}, {}], "zero-request", "1 of them no resource"),
     ("a job without an end", [{}, {"run_us": None}], "no-end", "the first is row 2 of pods (job-1)"),
     ("an end written as 0", [{"t_submit": 5, "t_end": 0}], "time-inversion", "it is 0 there"),
-    ("clocks put back", [{"t_submit": 2 * HOUR, "t_end": HOUR + 1}], "time-inversion", "clocks were put back"),
+    ("clocks put back", [{"t_submit": 2 * HOUR, "t_end": HOUR + 1}], "time-inversion", "daylight saving"),
     ("a node too small", [{"node_id": 0, "cpu_milli": 9e3}], "misplaced", "(job-0): cpu 9000m on n0, which has 8000m"),
 ]
 

@@ -95,7 +95,7 @@ WRONG = [
     ({"from": "999h"}, "submitted from 0h to 0.08333h"),
     ({"from": "noon-ish"}, "'noon-ish'"),
     ({"nodes": "0"}, "leaves no node"),
-    ({"nodes": "no/such/list.csv"}, "no such folder"),
+    ({"nodes": "no/such/list.csv"}, "no such trace directory"),
 ]
 
 

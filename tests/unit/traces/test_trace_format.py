@@ -123,10 +123,10 @@ REFUSED = [
     ("a negative request", "pods", "cpu_milli", [-0.5, 1.0], None, "column cpu_milli, row 1: -0.5 is negative"),
     ("an infinite request", "pods", "cpu_milli", [1.0, float("inf")], None, "row 2: inf is not a finite number"),
     ("a hole in a complete column", "pods", "t_submit", [1, None], None, "column t_submit, row 2: is empty"),
-    ("an unknown code", "workloads", "kind", [0, 9], None, "row 2: 9 is none of 0 JOB"),
+    ("an unknown code", "workloads", "kind", [0, 9], None, "row 2: 9 is not one of 0 JOB"),
     ("more than a whole GPU", "pods", "gpu_milli", [0, 1001], None, "row 2: 1001 is above 1000"),
     ("a share without a GPU", "pods", "gpu_milli", [0, 500], None, "a pod without GPUs has gpu_milli 0"),
-    ("a GPU of nothing", "pods", "gpu_count", [1, 0], None, "asks for at least 1 thousandth"),
+    ("a GPU of nothing", "pods", "gpu_count", [1, 0], None, "requests at least 1 thousandth"),
     ("a workload that is not there", "pods", "workload_id", [0, 7], None, "row 2: 7 is not in table workloads"),
     ("the same pod twice", "pods", "workload_id", [1, 1], None, "row 2: duplicate pod: workload 1, index 0, attempt 0"),
     ("a node that is not there", "pods", "node_id", [0, 2], None, "row 2: 2 is not in table nodes"),
@@ -279,7 +279,7 @@ def test_names_are_looked_up_in_the_listed_folders(tmp_path: Path, monkeypatch: 
     assert load_trace("quickstart").name == "quickstart"
     with pytest.raises(InputError, match="did you mean quickstart"):
         load_trace("quickstrat")
-    with pytest.raises(InputError, match="no trace here"):
+    with pytest.raises(InputError, match="not a trace"):
         load_trace(tmp_path)
 
 
