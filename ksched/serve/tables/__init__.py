@@ -5,42 +5,88 @@ Columns and cells are those of upstream's pkg/printers/internalversion and of th
 
 from __future__ import annotations
 
+from functools import cache, partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.documents import read_document
 from ksched.serve.registry.conversions import to_stored
-from ksched.serve.tables import control_plane, core, infrastructure, pods, workloads
+from ksched.serve.tables import cells as formats
+from ksched.serve.tables import pods
 from ksched.serve.tables.custom import custom_printer
-from ksched.serve.tables.printers import BY_NAME_ALONE, Ages, Cells, Object, Printer
+from ksched.serve.tables.printers import (
+    BY_NAME_ALONE,
+    Ages,
+    Cells,
+    Column,
+    Object,
+    Printed,
+    Printer,
+    at,
+    count,
+    name_of,
+)
 
 if TYPE_CHECKING:
     from ksched.serve.registry.resources import Served
 
-_PRINTERS = {
-    (group.api_version.rpartition("/")[0], kind): printer
-    for group in (
-        control_plane.ADMISSIONREGISTRATION,
-        control_plane.APIREGISTRATION,
-        workloads.APPS,
-        workloads.AUTOSCALING,
-        workloads.BATCH,
-        control_plane.CERTIFICATES,
-        control_plane.COORDINATION,
-        core.PRINTERS,
-        infrastructure.DISCOVERY,
-        control_plane.FLOWCONTROL,
-        infrastructure.NETWORKING,
-        infrastructure.NODE,
-        pods.PRINTERS,
-        workloads.POLICY,
-        control_plane.RBAC,
-        infrastructure.RESOURCE,
-        workloads.SCHEDULING,
-        infrastructure.STORAGE,
-    )
-    for kind, printer in group.items()
+_STANDARD: dict[str, dict[str, Any]] = {
+    "Name": {"at": "metadata.name", "or": "", "format": "name"},
+    "Age": {"at": "metadata.creationTimestamp", "cell": "age", "timed": True},
 }
-_PRINTERS["events.k8s.io", "Event"] = core.PRINTERS["Event"]
-_LISTS = {"FlowSchema": control_plane.by_precedence, "StorageClass": infrastructure.mark_default}
+_IS_DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
+
+
+@cache
+def _printers() -> dict[tuple[str, str], Printer]:
+    """Read the printers of the built-in kinds, by API group and kind."""
+    printers = {}
+    for api_version, kinds in read_document(Path(__file__).with_name("columns.yaml"), "columns").data.items():
+        for kind, written in kinds.items():
+            rules = {name: rule or _STANDARD[name] for name, rule in written.items()}
+            columns = tuple(
+                Column(name, **{key: rule[key] for key in Column._fields if key in rule})
+                for name, rule in rules.items()
+                if "unlisted" not in rule
+            )
+            cells = partial(_cells, [*rules.values()])
+            printers[api_version.rpartition("/")[0], kind] = Printer(api_version, columns, cells)
+    return printers | {("events.k8s.io", "Event"): printers["", "Event"]}
+
+
+def _cells(rules: list[dict[str, Any]], obj: Object, ages: Ages) -> Cells:
+    """Make an object's cells as ``columns.yaml`` describes them."""
+    cells = []
+    for rule in rules:
+        value = at(obj, rule["at"]) if "at" in rule else obj
+        if value is None and "unset" in rule:
+            value = rule["unset"]
+        elif "cell" in rule:
+            function = getattr(formats, rule["cell"], None) or getattr(pods, rule["cell"])
+            value = function(value, ages) if "timed" in rule else function(value)
+        cells.append(value or rule.get("or", value))
+    return cells
+
+
+def _by_precedence(printed: Printed) -> Printed:
+    """Sort flow schemas by matching precedence."""
+    return sorted(printed, key=lambda row: (count(row[0], "spec.matchingPrecedence"), name_of(row[0])))
+
+
+def _mark_default(printed: Printed) -> Printed:
+    """Mark the effective default StorageClass: the newest annotated one, with ties broken by name."""
+    candidates = [
+        (obj, cells)
+        for obj, cells in sorted(printed, key=lambda row: name_of(row[0]))
+        if "true" in map((obj["metadata"].get("annotations") or {}).get, _IS_DEFAULT)
+    ]
+    if candidates:
+        cells = max(candidates, key=lambda row: str(row[0]["metadata"]["creationTimestamp"]))[1]
+        cells[0] += " (default)"
+    return printed
+
+
+_LISTS = {"FlowSchema": _by_precedence, "StorageClass": _mark_default}
 """Post-processing of list rows, by kind."""
 
 
@@ -62,7 +108,7 @@ def table(
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",
         "metadata": metadata,
-        "columnDefinitions": printer.definitions,
+        "columnDefinitions": [column._asdict() for column in printer.columns],
         "rows": rows if rows or printer is not BY_NAME_ALONE else None,
     }
 
@@ -72,7 +118,7 @@ def _printer(served: Served, kind: str) -> Printer:
     if resource.printer_columns is not None and kind == resource.kind:
         return custom_printer(resource.printer_columns)
     group = "apps" if kind == "Scale" else resource.group
-    return _PRINTERS.get((group, kind), BY_NAME_ALONE)
+    return _printers().get((group, kind), BY_NAME_ALONE)
 
 
 def _as_printed(served: Served, document: Object, printer: Printer) -> Object:

@@ -1,25 +1,11 @@
-"""The table printer for pods, which summarizes container states."""
+"""The cells of pods that ``columns.yaml`` names, which summarize container states."""
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ksched.serve.tables.printers import (
-    AGE,
-    NAME,
-    NONE,
-    Ages,
-    Cells,
-    Column,
-    Object,
-    Printers,
-    at,
-    condition,
-    holds,
-    name_of,
-)
+from ksched.serve.tables.printers import NONE, Ages, Object, at, condition, holds
 
-PRINTERS = Printers("v1")
 _ENDED = {"Succeeded": "The pod has completed successfully.", "Failed": "The pod failed."}
 
 
@@ -32,36 +18,22 @@ class _Summary(NamedTuple):
     last_restart: str
 
 
-@PRINTERS.prints(
-    "Pod",
-    NAME,
-    Column("Ready"),
-    Column("Status"),
-    Column("Restarts"),
-    AGE,
-    Column("IP", priority=1),
-    Column("Node", priority=1),
-    Column("Nominated Node", priority=1),
-    Column("Readiness Gates", priority=1),
-)
-def _pod(obj: Object, ages: Ages) -> Cells:
-    summary = _summary(obj)
-    sidecars = [container for container in at(obj, "spec.initContainers") or () if _is_sidecar(container)]
-    restarts = str(summary.restarts)
-    if summary.restarts and summary.last_restart:
-        restarts += f" ({ages.since(summary.last_restart)} ago)"
-    addresses = at(obj, "status.podIPs") or [{}]
-    return [
-        name_of(obj),
-        f"{summary.ready}/{len(at(obj, 'spec.containers') or ()) + len(sidecars)}",
-        summary.status,
-        restarts,
-        ages.of(obj),
-        addresses[0].get("ip") or NONE,
-        at(obj, "spec.nodeName") or NONE,
-        at(obj, "status.nominatedNodeName") or NONE,
-        _readiness_gates(obj),
-    ]
+def pod_ready(pod: Object) -> str:
+    sidecars = sum(map(_is_sidecar, at(pod, "spec.initContainers") or ()))
+    return f"{_summary(pod).ready}/{len(at(pod, 'spec.containers') or ()) + sidecars}"
+
+
+def pod_status(pod: Object) -> str:
+    return _summary(pod).status
+
+
+def pod_restarts(pod: Object, ages: Ages) -> str:
+    _, _, restarts, last = _summary(pod)
+    return f"{restarts} ({ages.since(last)} ago)" if restarts and last else str(restarts)
+
+
+def first_ip(addresses: list[Object] | None) -> str | None:
+    return addresses[0].get("ip") if addresses else None
 
 
 def row_conditions(pod: Object) -> list[dict[str, str]]:
@@ -72,7 +44,7 @@ def row_conditions(pod: Object) -> list[dict[str, str]]:
     return [{"type": "Completed", "status": "True", "reason": phase, "message": _ENDED[phase]}]
 
 
-def _readiness_gates(pod: Object) -> str:
+def readiness_gates(pod: Object) -> str:
     gates = at(pod, "spec.readinessGates") or ()
     return f"{sum(holds(pod, gate['conditionType']) for gate in gates)}/{len(gates)}" if gates else NONE
 

@@ -1,10 +1,9 @@
-"""Column definitions, printer registration and cell formatting."""
+"""Columns, printers, and the formatting that several cells share."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import datetime
-from functools import cached_property
 from typing import Any, NamedTuple
 
 _MINUTE = 60
@@ -66,7 +65,6 @@ def between(start: str, end: str) -> str:
 
 
 NONE = "<none>"
-UNSET = "<unset>"
 
 
 def at(obj: Any, path: str) -> Any:
@@ -88,11 +86,6 @@ def name_of(obj: Mapping[str, Any]) -> str:
     return obj["metadata"].get("name") or ""
 
 
-def labels(given: Mapping[str, str] | None) -> str:
-    """Format labels as ``app=web,tier=front``."""
-    return ",".join(f"{key}={value}" for key, value in sorted((given or {}).items())) or NONE
-
-
 def selector(given: Mapping[str, Any] | None) -> str:
     """Format a label selector as text, "" if it selects everything or nothing."""
     if given is None:
@@ -111,19 +104,6 @@ def _rule(rule: Mapping[str, Any]) -> str:
     return f"{key} {operator.lower()} ({','.join(sorted(rule.get('values') or ()))})"
 
 
-def containers(pod_spec: Mapping[str, Any] | None) -> list[str]:
-    """Return the Containers and Images cells."""
-    found = (pod_spec or {}).get("containers") or ()
-    return [",".join(container.get(part) or "" for container in found) for part in ("name", "image")]
-
-
-def first(texts: Sequence[str], most: int, separator: str = ",") -> str:
-    """Join the first ``most`` texts and append the number omitted."""
-    more = len(texts) - most
-    shown = separator.join(texts[:most])
-    return f"{shown} + {more} more..." if more > 0 else shown
-
-
 def condition(obj: Mapping[str, Any], kind: str) -> Mapping[str, Any] | None:
     """Return the condition of this type in an object's status."""
     return next((found for found in at(obj, "status.conditions") or () if found.get("type") == kind), None)
@@ -137,7 +117,6 @@ def holds(obj: Mapping[str, Any], kind: str) -> bool:
 
 Object = dict[str, Any]
 Cells = list[Any]
-Printing = Callable[[Object, Ages], Cells]
 Printed = list[tuple[Object, Cells]]
 
 
@@ -154,40 +133,14 @@ class Column(NamedTuple):
 NAME = Column("Name", format="name")
 AGE = Column("Age")
 CREATED_AT = Column("Created At", "date")
-CONTAINERS = Column("Containers", priority=1)
-IMAGES = Column("Images", priority=1)
 
 
-class Printer:
-    """The columns and cell function of one kind."""
+class Printer(NamedTuple):
+    """The columns of one kind, and the function that returns the cells of an object of ``api_version``."""
 
-    def __init__(self, api_version: str, columns: tuple[Column, ...], cells: Printing) -> None:
-        self.api_version = api_version
-        """The version of the objects that ``cells`` takes."""
-        self.cells = cells
-        self._columns = columns
-
-    @cached_property
-    def definitions(self) -> list[dict[str, Any]]:
-        """The ``columnDefinitions`` of the Table."""
-        return [column._asdict() for column in self._columns]
-
-
-class Printers(dict[str, Printer]):
-    """The printers of one API group by kind."""
-
-    def __init__(self, api_version: str) -> None:
-        super().__init__()
-        self.api_version = api_version
-
-    def prints(self, kind: str, *columns: Column) -> Callable[[Printing], Printing]:
-        """Register the decorated function, which returns one cell per column, as the printer of ``kind``."""
-
-        def add(cells: Printing) -> Printing:
-            self[kind] = Printer(self.api_version, columns, cells)
-            return cells
-
-        return add
+    api_version: str
+    columns: tuple[Column, ...]
+    cells: Callable[[Object, Ages], Cells]
 
 
 def _name_and_time(obj: Object, ages: Ages) -> Cells:
