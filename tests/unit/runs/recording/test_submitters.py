@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.report.data.job_tables import SUBMITTERS
+from ksched.report.data.table_schema import RECORDED
 from ksched.runs.recording.recorder import submitter_table
 from ksched.traces.replay import timestamp
 from tests.unit.traces.factories import S, trace
@@ -16,7 +16,7 @@ def test_workloads_are_named_as_in_the_replay_and_deadlines_count_from_its_begin
     ]
     made = trace(pods=[{"t_submit": 30 * S}] * 3, workloads=workloads)
     table = submitter_table(made)
-    assert table.column_names == SUBMITTERS.names
+    assert table.column_names == RECORDED["submitters"].names
     assert table["workload"].to_pylist() == [arrival.workload for arrival in timestamp(made)]
     assert table["user"].to_pylist() == ["ann", None, None]
     assert table["tenant"].to_pylist() == [None, None, "lab"]

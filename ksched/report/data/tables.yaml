@@ -1,0 +1,369 @@
+# The tables of a result directory. A column is [type, meaning, unit]; the type `time` is an integer of virtual
+# microseconds. `<axis>` stands for one column per axis of the experiment. Features describe their own tables.
+
+recorded:
+  pods:
+    row: "One row per pod, in order of creation. A pod is one attempt of a replica."
+    columns:
+      pod: [text, "Namespace and name."]
+      workload: [text, "Job, service or other owner that the trace names; if there is none, the pod."]
+      index: [integer, "Index within its workload, from 0."]
+      incarnation: [integer, "Number of earlier pods with this workload and index."]
+      t_create_us: [time, "When it was created in the api-server."]
+      t_scheduled_us: [time, "When it was bound to a node; null: never."]
+      t_running_us: [time, "When its kubelet reported it running; null: never."]
+      t_finished_us: [time, "When it completed; null: it did not, or was stopped or failed."]
+      t_deleted_us: [time, "When it was removed from the api-server; null: it still existed at the end."]
+      node: [text, "The node it was bound to; null: none."]
+      outcome: [text, "scheduled; unschedulable (tried, no node); pending (not tried yet); gated; preempted; evicted;
+        failed (bound, then its containers failed, the node refused it, or it was lost with the node)."]
+      reason: [text, "Why it is unschedulable, was evicted (such as Descheduled) or failed; else null."]
+      attempts: [integer, "Number of scheduling attempts."]
+      cpu_milli: [integer, "CPU request.", millicores]
+      memory_b: [integer, "Memory request.", bytes]
+      gpu_milli: [integer, "GPU request, summed over devices.", thousandths of a device]
+      gpu_count: [integer, "GPU devices it takes a share of.", devices]
+      priority: [integer, "Numeric priority; higher goes first."]
+      censored: [yes or no, "Right-censored: still active at the end of a timed replay, or its run time in the trace is
+        incomplete."]
+      job: [text, "The job it belongs to, as in `jobs`."]
+      replica: [integer, "The replica that it is an attempt of; -1: a controller created it in excess."]
+      t_end_us: [time, "When it released its node or left the queue, for any reason; null: it had not."]
+      t_stopped_us: [time, "When its process stopped, which the api-server may learn later; null: not known."]
+      useful_s: [number, "Work that this attempt contributed to its replica.", s at nominal speed]
+      wasted_s: [number, "Work that was lost, and restart overhead.", s at nominal speed]
+
+  nodes:
+    row: "One row per lifetime of a node, in order of joining. A change of its capacity begins a new row."
+    columns:
+      node: [text, "Name."]
+      t_add_us: [time, "When it joined."]
+      t_remove_us: [time, "When it left; null: never."]
+      cpu_milli: [integer, "Allocatable CPU.", millicores]
+      memory_b: [integer, "Allocatable memory.", bytes]
+      pods: [integer, "Pod slots.", pods]
+      gpu_count: [integer, "GPU devices.", devices]
+      gpu_model: [text, "Model of its GPUs; empty: none or unknown."]
+      zone: [text, "Label topology.kubernetes.io/zone; empty: none."]
+      final_cpu_milli: [integer, "CPU requested by its pods at the end.", millicores]
+      final_memory_b: [integer, "Memory requested by its pods at the end.", bytes]
+      final_pods: [integer, "Pods on it at the end.", pods]
+      final_gpu_milli: [integer, "GPU requested by its pods at the end.", thousandths of a device]
+
+  decisions:
+    row: "One row per attempt to place a pod, in order. With `replay: {decisions: counted}`, a pod's consecutive
+      identical failures share the row of the first, and a further column `count` gives their number. With `decisions:
+      none` it has no rows; `pods` still has `attempts` and `reason`."
+    columns:
+      seq: [integer, "Number of the decision, from 0."]
+      t_us: [time, "When it was made."]
+      pod: [text, "Namespace and name."]
+      workload: [text, "As in `pods`."]
+      attempt: [integer, "Scheduling attempt of this pod, from 1."]
+      result: [text, "scheduled, unschedulable or error."]
+      node: [text, "The node chosen; null: none."]
+      evaluated: [integer, "Nodes evaluated by the filters.", nodes]
+      feasible: [integer, "Nodes that passed every filter.", nodes]
+      score: [integer, "Total of the chosen node; null where nothing was scored.", points]
+      tied: [integer, "Nodes that shared the best total, the chosen one included.", nodes]
+      top: [list, "The best nodes, each with `total` and `scores`: plugin to weighted points."]
+      rejections: [list, "`plugin`, `reason` and number of `nodes` it was the first to reject."]
+      nominated_node: [text, "The node nominated by preemption; null: none."]
+      victims: [list, "Preemption victims (namespace and name)."]
+
+  samples:
+    row: "One row per sample of the cluster's state."
+    columns:
+      seq: [integer, "Number of the sample, from 0."]
+      t_us: [time, "When it was taken."]
+      arrived_pods: [integer, "Pods created so far; in untimed replays (inflate, snapshot) those the scheduler tried to
+        place.", pods]
+      pending_pods: [integer, "Pods that exist and have no node.", pods]
+      running_pods: [integer, "Pods that have a node and have not ended.", pods]
+      scheduled_pods: [integer, "Pods that ever got a node.", pods]
+      failed_pods: [integer, "Pods dropped after a failed attempt (mode inflate).", pods]
+      arrived_cpu: [number, "Demand that has arrived so far: CPU.", share of the cluster's capacity]
+      arrived_memory: [number, "Demand that has arrived so far: memory.", share of the cluster's capacity]
+      arrived_gpu: [number, "Demand that has arrived so far: GPU.", share of the cluster's capacity]
+      allocated_cpu: [number, "Demand of the pods that have a node: CPU.", share of the cluster's capacity]
+      allocated_memory: [number, "Demand of the pods that have a node: memory.", share of the cluster's capacity]
+      allocated_gpu: [number, "Demand of the pods that have a node: GPU.", share of the cluster's capacity]
+      imbalance_cpu: [number, "Standard deviation over nodes of their allocated share: CPU.", share of the cluster's
+        capacity]
+      imbalance_memory: [number, "Standard deviation over nodes of their allocated share: memory.", share of the
+        cluster's capacity]
+      imbalance_gpu: [number, "Standard deviation over nodes of their allocated share: GPU.", share of the cluster's
+        capacity]
+      stranded_cpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: CPU.", share
+        of the cluster's capacity]
+      stranded_memory: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: memory.",
+        share of the cluster's capacity]
+      stranded_gpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: GPU.", share
+        of the cluster's capacity]
+
+  events:
+    row: "One row per Kubernetes event, in order of first occurrence. With `replay: {decisions: none}` it has no rows."
+    columns:
+      t_us: [time, "When it first occurred."]
+      kind: [text, "Kind of the object, for example Pod."]
+      object: [text, "Namespace and name of the object."]
+      reason: [text, "For example FailedScheduling."]
+      message: [text, "kube-scheduler's sentence."]
+      count: [integer, "Number of occurrences."]
+
+  jobs:
+    row: "One row per submitted job (a pod, a gang or a workload with replicas), in order of submission."
+    columns:
+      job: [text, "Its name in the trace."]
+      replicas: [integer, "Pods it asked for.", pods]
+      t_submit_us: [time, "When the trace submitted it, which is after the jobs it depends on have ended."]
+      t_start_us: [time, "When its first replica started; null: never."]
+      t_end_us: [time, "When its last replica ended; null: not before the run ended."]
+      state: [text, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
+        memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
+        run ended); deleted (started, then deleted by the trace, as services are)."]
+      reason: [text, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
+      wait_s: [number, "Total wait, over all attempts, of the replica that waited longest.", s]
+      jct_s: [number, "Job completion time: submission to end; null unless it completed.", s]
+      nominal_s: [number, "Its JCT without waiting, at nominal speed; null: as in `replicas`.", s]
+      restarts: [integer, "Pods created to replace others.", pods]
+      preemptions: [integer, "Pods that were preempted.", pods]
+      cpu_milli: [integer, "CPU request of all replicas.", millicores]
+      memory_b: [integer, "Memory request of all replicas.", bytes]
+      gpu_milli: [integer, "GPU request of all replicas.", thousandths of a device]
+      useful_cpu_s: [number, "`useful_s` of its replicas times their CPU request.", CPU-seconds]
+      wasted_cpu_s: [number, "`wasted_s` of its replicas times their CPU request.", CPU-seconds]
+      useful_gpu_s: [number, "`useful_s` of its replicas times their GPU request.", GPU-seconds]
+      wasted_gpu_s: [number, "`wasted_s` of its replicas times their GPU request.", GPU-seconds]
+
+  replicas:
+    row: "One row per pod that a job asked for, over all its attempts. `workload` and `replica` identify it in every
+      run."
+    columns:
+      job: [text, "As in `jobs`."]
+      workload: [text, "As in `pods`."]
+      replica: [integer, "Its number in the workload."]
+      t_submit_us: [time, "When the trace submitted it."]
+      t_create_us: [time, "When its first pod was created; null: never."]
+      t_start_us: [time, "When it was first bound to a node that accepted it; null: never."]
+      t_end_us: [time, "When it completed, was lost or was deleted; null: not before the run ended."]
+      state: [text, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
+        memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
+        run ended); deleted (started, then deleted by the trace, as services are)."]
+      reason: [text, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
+      wait_s: [number, "Time without a node from submission to its end, or to the end of the run.", s]
+      nominal_s: [number, "Run time according to the trace; null: unknown, or until deleted.", s]
+      restarts: [integer, "Pods created after the first.", pods]
+      preemptions: [integer, "Pods that were preempted.", pods]
+      useful_s: [number, "Sum over its pods; 0 if it was lost before its end.", s at nominal speed]
+      wasted_s: [number, "All other work of its pods.", s at nominal speed]
+      cpu_milli: [integer, "CPU request.", millicores]
+      memory_b: [integer, "Memory request.", bytes]
+      gpu_milli: [integer, "GPU request, summed over devices.", thousandths of a device]
+
+optional:
+  submitters:
+    row: "One row per workload in a timed replay, if the trace has submitters or deadlines."
+    columns:
+      workload: [text, "As in `pods`."]
+      user: [text, "Who submitted it; null: unknown."]
+      tenant: [text, "Organisation of the user; null: unknown."]
+      queue: [text, "Queue it was submitted to; null: unknown."]
+      t_deadline_us: [time, "When it should be done; null: it has no deadline."]
+
+  never_ran:
+    row: "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and
+      delete it likewise, but it does not count as work."
+    columns:
+      job: [text, "As in `jobs`."]
+
+  recorded:
+    row: "One row per job whose real start time is in the trace, unless edits changed the load or the nodes."
+    columns:
+      job: [text, "As in `jobs`."]
+      wait_s: [number, "Real wait of the replica that waited longest.", s]
+      jct_s: [number, "Real job completion time; null: unknown.", s]
+
+listings:
+  runs:
+    row: "One row per cell of the experiment's grid; joins the other tables under `tables/` by `run`."
+    columns:
+      <axis>: [text, "The value's name on this axis."]
+      run: [text, "The run, as the partitions under `tables/` call it."]
+      run_id: [text, "The run's id: the name of its folder under `runs/`."]
+      status: [text, "done, failed or missing."]
+
+  ksched.results(DIR):
+    row: "One row per run; also what `ksched results DIR` shows."
+    columns:
+      <axis>: [text, "The value's name on this axis."]
+      run_id: [text, "The run's id."]
+      status: [text, "done, failed, missing, or stale (not in the current plan)."]
+      kubernetes: [text, "The version whose scheduler and api-server were modelled."]
+      n_pods: [integer, "Rows of `pods`.", pods]
+      n_decisions: [integer, "Rows of `decisions`; with `decisions: none`, attempts."]
+      t_end_s: [number, "When the run ended.", s of virtual time]
+      wall_s: [number, "Elapsed time.", s of wall clock]
+      cpu_s: [number, "CPU time of its process.", s]
+      max_rss_mib: [number, "Peak memory of its process.", MiB]
+      error: [text, "The error's first line if it failed."]
+
+  ksched.timing(DIR):
+    row: "One row per run, plugin and extension point of runs made with `--profile-plugins`."
+    columns:
+      <axis>: [text, "The value's name on this axis."]
+      run_id: [text, "The run's id."]
+      profile: [text, "The profile's schedulerName."]
+      plugin: [text, "The plugin."]
+      point: [text, "Extension point, as KubeSchedulerConfiguration names it."]
+      calls: [integer, "Number of calls."]
+      seconds: [number, "Time spent, excluding nested calls of other plugins.", s of wall clock]
+      rows: [integer, "Nodes evaluated, summed over calls.", nodes]
+      rows_needed: [integer, "Results needed by decisions, for cached plugins.", nodes]
+      rows_computed: [integer, "Results that had to be computed.", nodes]
+      reused: [number, "Cache hit rate.", 0 to 1]
+
+report:
+  comparison:
+    row: "One row per policy, workload, metric and part: the policy against the baseline."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      metric: [text, "The metric's name."]
+      part: [text, "Resource or reason; empty for a metric without parts."]
+      title: [text, "The metric's title."]
+      unit: [text, "Unit of value, baseline, diff, lo and hi."]
+      better: [text, "higher, lower or none: which direction is an improvement."]
+      value: [number, "The policy's mean over the pairs, or its value over all windows.", "`unit`"]
+      baseline: [number, "The baseline's mean over the same pairs.", "`unit`"]
+      diff: [number, "value minus baseline.", "`unit`"]
+      lo: [number, "Lower bound of its 95% confidence interval.", "`unit`"]
+      hi: [number, "Upper bound of its 95% confidence interval.", "`unit`"]
+      relative: [number, "diff over the baseline's mean.", "%"]
+      relative_lo: [number, "Lower bound of its 95% confidence interval.", "%"]
+      relative_hi: [number, "Upper bound of its 95% confidence interval.", "%"]
+      effect: [number, "Hedges' g of the paired differences.", standard deviations]
+      rank_biserial: [number, "Matched-pairs rank-biserial correlation.", -1 to 1]
+      p: [number, "p of the paired t test.", 0 to 1]
+      p_wilcoxon: [number, "p of Wilcoxon's signed-rank test.", 0 to 1]
+      p_permutation: [number, "p of the sign-flip permutation test.", 0 to 1]
+      p_holm: [number, "Holm-adjusted p over the primary metrics; NaN for others.", 0 to 1]
+      n: [integer, "Pairs; for windows, the batches that they form.", pairs]
+      method: [text, "Method of the confidence interval."]
+      family: [text, "primary (part of the tested family of metrics) or secondary."]
+      verdict: [text, "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable."]
+      note: [text, "Caveats for this row."]
+      comparable: [yes or no, "False if it favours the side that did less work, or the rules differ."]
+
+  summary:
+    row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      metric: [text, "The metric's name."]
+      part: [text, "Resource or reason; empty for a metric without parts."]
+      n: [integer, "Runs in which the metric is defined.", runs]
+      mean: [number, "Mean over runs; the windows of a replay are measured together.", of the metric]
+      sd: [number, "Standard deviation over runs; null for one run.", of the metric]
+      min: [number, "Smallest.", of the metric]
+      max: [number, "Largest.", of the metric]
+
+  pairs:
+    row: "One row per pair of runs, metric and part."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      seed: [text, "The seed of the pair."]
+      metric: [text, "The metric's name."]
+      part: [text, "Resource or reason; empty for a metric without parts."]
+      value: [number, "The policy's.", of the metric]
+      baseline: [number, "The baseline's.", of the metric]
+      diff: [number, "Their difference.", of the metric]
+
+  per_run:
+    row: "One row per run, metric and part."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      seed: [text, "The seed of the pair."]
+      run_id: [text, "The run's id."]
+      metric: [text, "The metric's name."]
+      part: [text, "Resource or reason; empty for a metric without parts."]
+      value: [number, "The metric's value; null: not defined for this run.", of the metric]
+
+  overlap:
+    row: "One row per pair of runs: how differently they placed the replicas they share, by last attempt."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      seed: [text, "The seed of the pair."]
+      common: [integer, "Pods scheduled in both runs.", pods]
+      moved: [integer, "Those that are on another node than under the baseline.", pods]
+      scheduled_here_only: [integer, "Scheduled by the policy alone.", pods]
+      scheduled_there_only: [integer, "Scheduled by the baseline alone.", pods]
+      finished_here_only: [integer, "Finished under the policy alone.", pods]
+      finished_there_only: [integer, "Finished under the baseline alone.", pods]
+      retimed: [integer, "Replicas with another start, end or total wait, or in one run only.", pods]
+
+  censoring:
+    row: "One row per run: its censored observations."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      seed: [text, "The seed of the pair."]
+      created: [integer, "Replicas: a pod and its replacements count once.", pods]
+      never_scheduled: [integer, "Pods that never got a node.", pods]
+      unfinished: [integer, "Pods still active at the end.", pods]
+      horizon_s: [number, "When the run ended.", s of virtual time]
+      never_scheduled_cpu: [number, "Share of the CPU demand that never got a node.", 0 to 1]
+      never_scheduled_memory: [number, "The same for memory.", 0 to 1]
+      never_scheduled_gpu: [number, "The same for GPUs.", 0 to 1]
+      still_running: [integer, "Those of `unfinished` that had started.", pods]
+
+  runs:
+    row: "One row per run, failed ones included."
+    columns:
+      <axis>: [text, "The value's name on this axis."]
+      run_id: [text, "The run's id."]
+      status: [text, "finished or failed."]
+      trace_hash: [text, "sha256 of the trace's content."]
+      t_end_s: [number, "When the run ended.", s of virtual time]
+
+  shares:
+    row: "One row per policy, span of time and owner (tenant, queue or user), of the first seed."
+    columns:
+      workload: [text, "All other axes but the seed, joined."]
+      policy: [text, "The compared values of the run, joined."]
+      seed: [text, "The seed of the pair."]
+      time_s: [number, "Middle of the span.", s of virtual time]
+      owner: [text, "The owner; `all others` where there are many owners."]
+      share: [number, "Their dominant share of the cluster, mean over the span.", "%"]
+
+  divergence:
+    row: "One row per policy and workload: its first decision that differs from the baseline's."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      baseline: [text, "The baseline."]
+      workload: [text, "All other axes but the seed, joined."]
+      seed: [text, "The seed of the pair."]
+      decision: [integer, "Its `seq`; null: they never diverge."]
+      time_s: [number, "When.", s of virtual time]
+      pod: [text, "The pod about which they differ."]
+      attempt: [integer, "Scheduling attempt of this pod, from 1."]
+      node: [text, "The policy's choice; null: none."]
+      baseline_node: [text, "The baseline's choice; null: none."]
+
+  divergence_scores:
+    row: "One row per node, evaluating policy and plugin at that decision."
+    columns:
+      policy: [text, "The compared values of the run, joined."]
+      workload: [text, "All other axes but the seed, joined."]
+      node: [text, "The evaluated node."]
+      judge: [text, "The evaluating side: policy or baseline."]
+      plugin: [text, "The plugin; null where the node was rejected."]
+      raw: [number, "The plugin's raw score."]
+      normalized: [integer, "The same after normalisation.", 0 to 100]
+      weight: [integer, "Its weight."]
+      points: [integer, "normalized times weight.", points]
+      total: [integer, "Sum over plugins; null where the node was rejected.", points]
+      reason: [text, "Which filter rejected the node and why; empty if none did."]
