@@ -277,8 +277,7 @@ def _fits(pod: Pod, node: Node) -> bool:
         return False
     if any(labels.get(key) != value for key, value in spec.node_selector.items()):
         return False
-    affinity = spec.affinity.node_affinity if spec.affinity is not None else None
-    required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
+    required = spec.required_nodes
     if required is not None and not node_selector_matches(required, labels, node.name):
         return False
     return find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None

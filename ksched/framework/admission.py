@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.objects import PODS, Node, PodSpec, find_untolerated, node_selector_matches
+from ksched.objects import PODS, find_untolerated
 from ksched.tables import NodeTable, NodeView, PodView
 
 
 def admits(table: NodeTable, row: int, pod: PodView) -> bool:
     """Return whether ``pod`` would fit on the node of ``row`` as it is now, preemption aside."""
     node, spec = table.nodes[row], pod.spec
-    if (spec.node_name and spec.node_name != node.metadata.name) or not selects(spec, node):
+    if (spec.node_name and spec.node_name != node.metadata.name) or not spec.selects(node):
         return False
     # Upstream checks only NoSchedule here, unlike the TaintToleration plugin.
     if find_untolerated(node.spec.taints, pod.tolerations, ("NoSchedule",)) is not None:
@@ -25,16 +25,6 @@ def admits(table: NodeTable, row: int, pod: PodView) -> bool:
         return False
     needs = [(PODS, 1), *((resource, amount) for resource, amount in pod.requests.items() if amount)]
     return all(view.free(resource)[0] >= amount for resource, amount in needs if not _devices_serve(resource, view))
-
-
-def selects(spec: PodSpec, node: Node) -> bool:
-    """Return whether a node matches a pod's node selector and required node affinity."""
-    labels = node.metadata.labels
-    if any(labels.get(key) != value for key, value in spec.node_selector.items()):
-        return False
-    rules = spec.affinity.node_affinity if spec.affinity else None
-    required = rules.required_during_scheduling_ignored_during_execution if rules else None
-    return required is None or node_selector_matches(required, labels, node.metadata.name or "")
 
 
 def _devices_serve(resource: str, node: NodeView) -> bool:

@@ -194,7 +194,7 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
     for run, time_us in until_us.items():
         if (recalled := _recalled(run, time_us)) is not None:
             mine = RecordedChoices.of(recalled)
-            number = first_difference(mine, theirs)
+            number = mine.first_difference(theirs)
             # A recovered table ends early, which is no difference.
             if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
                 departures.append((number, run, recalled, mine))
@@ -271,9 +271,6 @@ def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str,
         "node": mine.node if mine else None,
         "baseline_node": other.node if other else None,
     }
-
-
-first_difference = RecordedChoices.first_difference
 
 
 def _divergence(

@@ -58,8 +58,7 @@ class NodeDevices:
 
 def allowed_models(spec: PodSpec) -> tuple[str, ...]:
     """Return the device models that required node affinity allows, in its order; () allows any."""
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    required = affinity.required_during_scheduling_ignored_during_execution if affinity else None
+    required = spec.required_nodes
     models: list[str] = []
     for term in required.node_selector_terms if required else ():
         named = [r for r in term.match_expressions if r.key in MODEL_LABELS and r.operator == "In"]

@@ -11,7 +11,7 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.clock import Clock
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.pod import POD, Pod
-from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.machinery.meta import Condition, condition_of, set_condition
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
 
@@ -94,11 +94,11 @@ class Eviction:
             condition = Condition(
                 type=DISRUPTION_TARGET,
                 status="True",
-                last_transition_time=self._api.clock.timestamp(),
                 reason="EvictionByEvictionAPI",
                 message="Eviction API: evicting",
             )
-            return pod.replaced(status=pod.status.replaced(conditions=_with(pod.status.conditions, condition)))
+            conditions = set_condition(pod.status.conditions, condition, self._api.clock.timestamp())
+            return pod.replaced(status=pod.status.replaced(conditions=conditions))
 
         def marked(pod: Pod | None, error: ApiError | None) -> None:
             if pod is None:
@@ -147,21 +147,10 @@ def _with_none_allowed(budget: PodDisruptionBudget, now: str) -> tuple[Condition
         type="DisruptionAllowed",
         status="False",
         observed_generation=budget.status.observed_generation,
-        last_transition_time=now,
         reason="InsufficientPods",
         message="",
     )
-    return _with(budget.status.conditions, new)
-
-
-def _with(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition, ...]:
-    """The conditions with ``new`` in the place of the one of its type, whose time stays if its status does."""
-    before = condition_of(conditions, new.type or "")
-    if before is None:
-        return (*conditions, new)
-    if before.status == new.status:
-        new = new.replaced(last_transition_time=before.last_transition_time)
-    return tuple(new if condition is before else condition for condition in conditions)
+    return set_condition(budget.status.conditions, new, now)
 
 
 def _why_none_is_left(budget: PodDisruptionBudget) -> str:

@@ -40,11 +40,6 @@ class RaftClock:
         self._resting_since: int | None = None
         self._leader = 0
 
-    @property
-    def resting(self) -> bool:
-        """True while no ticks are run."""
-        return self._resting_since is not None
-
     def begin(self, leader: int, since: int) -> None:
         """Start the clocks of a cluster that has been agreed on ``leader`` since that time (ns)."""
         for member in self._members:

@@ -91,7 +91,3 @@ def server_stopped() -> EtcdError:
 
 def member_not_found() -> EtcdError:
     return EtcdError(NOT_FOUND, "member not found")
-
-
-def unhealthy() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "unhealthy cluster")

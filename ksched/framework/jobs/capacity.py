@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from ksched.framework.admission import selects
 from ksched.framework.jobs.node_limits import Labels, has_labels
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
@@ -174,7 +173,7 @@ class Capacity:
 
     def _admits(self, node: Node, spec: PodSpec) -> bool:
         rejections = {
-            "NodeAffinity": not selects(spec, node),
+            "NodeAffinity": not spec.selects(node),
             "TaintToleration": find_untolerated(node.spec.taints, spec.tolerations, ("NoSchedule", "NoExecute")),
             "NodeUnschedulable": node.spec.unschedulable and all(t.key and t.key != _CORDON for t in spec.tolerations),
         }

@@ -143,8 +143,7 @@ def _equals(table: NodeTable, explanation: Explanation) -> Iterator[str]:
 def _unknown_labels(table: NodeTable, pod: PodView) -> Iterator[str]:
     """Report required labels that no node has, with the existing values."""
     wanted: list[tuple[str, tuple[str, ...]]] = [(key, (value,)) for key, value in pod.spec.node_selector.items()]
-    rules = pod.spec.affinity.node_affinity if pod.spec.affinity else None
-    required = rules.required_during_scheduling_ignored_during_execution if rules else None
+    required = pod.spec.required_nodes
     for term in required.node_selector_terms if required else ():
         wanted += [(r.key or "", r.values) for r in term.match_expressions if r.operator == IN]
     for key, values in wanted:

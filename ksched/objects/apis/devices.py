@@ -245,8 +245,7 @@ def _check_claim_spec(errors: FieldErrors, path: str, spec: ResourceClaimSpec) -
 
 
 def _check_request(errors: FieldErrors, path: str, request: DeviceSubRequest) -> None:
-    if not request.device_class_name:
-        errors.required(f"{path}.deviceClassName")
+    errors.present(f"{path}.deviceClassName", request.device_class_name)
     errors.one_of(f"{path}.allocationMode", request.allocation_mode, _ALLOCATION_MODES)
     if request.allocation_mode == ALL and request.count:
         errors.invalid(f"{path}.count", request.count, "must not be specified when allocationMode is 'All'")
@@ -428,10 +427,8 @@ class ResourceSlice(KubeObject):
 
 def _slice_rules(errors: FieldErrors, resource_slice: ResourceSlice) -> None:
     spec = resource_slice.spec
-    if not spec.driver:
-        errors.required("spec.driver")
-    if not spec.pool.name:
-        errors.required("spec.pool.name")
+    errors.present("spec.driver", spec.driver)
+    errors.present("spec.pool.name", spec.pool.name)
     errors.at_least("spec.pool.resourceSliceCount", spec.pool.resource_slice_count or 0, 1)
     places = (spec.node_name, spec.node_selector, spec.all_nodes, spec.per_device_node_selection)
     if sum(map(bool, places)) != 1 and not spec.shared_counters:

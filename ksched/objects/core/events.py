@@ -71,8 +71,7 @@ def _event_rules(errors: FieldErrors, event: Event) -> None:
 
 def _check_report(errors: FieldErrors, event: Event) -> None:
     controller = event.reporting_component or ""
-    if not controller:
-        errors.required("reportingComponent")
+    errors.present("reportingComponent", controller)
     check(errors, "reportingComponent", controller, names.qualified_name)
     for path, value, longest in (
         ("reportingInstance", event.reporting_instance or "", 128),

@@ -19,7 +19,7 @@ from ksched.objects.machinery.meta import (
     ObjectReference,
     condition_of,
 )
-from ksched.objects.machinery.selectors import NodeSelector, PreferredSchedulingTerm
+from ksched.objects.machinery.selectors import NodeSelector, PreferredSchedulingTerm, node_selector_matches
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.pod_updates import check_pod_update
 from ksched.objects.validation.pods import check_pod
@@ -307,6 +307,19 @@ class PodSpec(KubeModel):
     resources: ResourceRequirements | None = None
     hostname_override: Str | None = None
 
+    @property
+    def required_nodes(self) -> NodeSelector | None:
+        """The required node affinity, if there is one."""
+        rules = self.affinity.node_affinity if self.affinity else None
+        return rules.required_during_scheduling_ignored_during_execution if rules else None
+
+    def selects(self, node: KubeObject) -> bool:
+        """Return whether a node matches the node selector and the required node affinity."""
+        labels, required = node.metadata.labels, self.required_nodes
+        if any(labels.get(key) != value for key, value in self.node_selector.items()):
+            return False
+        return required is None or node_selector_matches(required, labels, node.name)
+
 
 class ContainerStateWaiting(KubeModel):
     """The state of a container that is not running yet."""
@@ -470,8 +483,7 @@ class Binding(KubeObject):
 def _binding_rules(errors: FieldErrors, binding: Binding) -> None:
     if binding.target.kind not in (None, "", "Node"):
         errors.unsupported("target.kind", binding.target.kind, ("Node", "<empty>"))
-    if not binding.target.name:
-        errors.required("target.name")
+    errors.present("target.name", binding.target.name)
 
 
 BINDING = Kind(Binding, rules=_binding_rules, stored=False)

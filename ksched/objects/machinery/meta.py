@@ -131,6 +131,17 @@ def condition_of(conditions: Iterable[Condition], kind: str) -> Condition | None
     return next((condition for condition in conditions if condition.type == kind), None)
 
 
+def set_condition(conditions: Iterable[Condition], new: Condition, now: str) -> tuple[Condition, ...]:
+    """Replace or append a condition (UpdatePodCondition). The transition time changes only with the status."""
+    before = tuple(conditions)
+    old = condition_of(before, new.type or "")
+    since = old.last_transition_time if old is not None and old.status == new.status else now
+    new = new.replaced(last_transition_time=since)
+    if old is None:
+        return (*before, new)
+    return tuple(new if condition is old else condition for condition in before)
+
+
 def with_condition(conditions: Iterable[Condition], new: Condition) -> tuple[Condition, ...]:
     """Append ``new`` to ``conditions``, removing any condition of the same type."""
     return (*(condition for condition in conditions if condition.type != new.type), new)

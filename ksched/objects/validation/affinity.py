@@ -137,8 +137,7 @@ def _check_pod_affinity_term(errors: FieldErrors, path: str, term: PodAffinityTe
     for namespace in term.namespaces:
         check(errors, f"{path}.namespace", namespace, names.dns_label)
     _check_label_keys(errors, path, term.match_label_keys, term.mismatch_label_keys, term.label_selector)
-    if not term.topology_key:
-        errors.required(f"{path}.topologyKey", "can not be empty")
+    errors.present(f"{path}.topologyKey", term.topology_key, "can not be empty")
     check(errors, f"{path}.topologyKey", term.topology_key or "", names.qualified_name)
 
 
@@ -208,8 +207,7 @@ def check_spread_constraints(errors: FieldErrors, path: str, constraints: tuple[
         at, (key, action) = f"{path}[{index}]", kinds[index]
         if (constraint.max_skew or 0) <= 0:
             errors.invalid(f"{at}.maxSkew", constraint.max_skew or 0, "must be greater than zero")
-        if not key:
-            errors.required(f"{at}.topologyKey", "can not be empty")
+        errors.present(f"{at}.topologyKey", key, "can not be empty")
         if action not in _ACTIONS:
             errors.unsupported(f"{at}.whenUnsatisfiable", action, _ACTIONS)
         if kinds[index] in kinds[index + 1 :]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.values import check
+from ksched.objects.validation.values import check, check_required
 
 if TYPE_CHECKING:
     from ksched.objects.apis.autoscaling import (
@@ -31,8 +31,7 @@ def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -
     spec = autoscaler.spec
     least, most = spec.min_replicas, spec.max_replicas or 0
     errors.at_least("spec.minReplicas", least, 1)
-    if not most:
-        errors.required("spec.maxReplicas", "must be set and greater than 0")
+    errors.present("spec.maxReplicas", most, "must be set and greater than 0")
     errors.at_least("spec.maxReplicas", most or None, 1)
     if least is not None and most < least:
         errors.invalid("spec.maxReplicas", most, "must be greater than or equal to `minReplicas`")
@@ -52,10 +51,7 @@ def check_autoscaler_status(errors: FieldErrors, new: HorizontalPodAutoscaler, o
 
 def _check_reference(errors: FieldErrors, path: str, reference: CrossVersionObjectReference) -> None:
     for field, value in (("kind", reference.kind), ("name", reference.name)):
-        if not value:
-            errors.required(f"{path}.{field}")
-        else:
-            check(errors, f"{path}.{field}", value, names.path_segment)
+        check_required(errors, f"{path}.{field}", value, names.path_segment)
     version = reference.api_version or ""
     if version.count("/") > 1:
         errors.invalid(f"{path}.apiVersion", version, f"unexpected GroupVersion string: {version}")
@@ -66,8 +62,7 @@ def _check_reference(errors: FieldErrors, path: str, reference: CrossVersionObje
 def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
     """Require exactly the source that ``type`` names."""
     kind = metric.type or ""
-    if not kind:
-        errors.required(f"{path}.type", "must specify a metric source type")
+    errors.present(f"{path}.type", kind, "must specify a metric source type")
     if kind not in _SOURCES:
         errors.unsupported(f"{path}.type", kind, _SOURCES)
     sources = (metric.object, metric.external, metric.pods, metric.resource, metric.container_resource)
@@ -115,8 +110,7 @@ def _check_pods(errors: FieldErrors, path: str, source: MetricSource) -> None:
 
 
 def _check_container_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    if not source.name:
-        errors.required(f"{path}.name", "must specify a resource name")
+    errors.present(f"{path}.name", source.name, "must specify a resource name")
     if not source.container:
         errors.required(f"{path}.container", "must specify a container")
     else:
@@ -125,8 +119,7 @@ def _check_container_resource(errors: FieldErrors, path: str, source: MetricSour
 
 
 def _check_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    if not source.name:
-        errors.required(f"{path}.name", "must specify a resource name")
+    errors.present(f"{path}.name", source.name, "must specify a resource name")
     _check_resource_target(errors, f"{path}.target", source.target)
 
 
@@ -153,8 +146,7 @@ def _check_identifier(errors: FieldErrors, path: str, metric: MetricIdentifier |
 
 
 def _check_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:
-    if not target.type:
-        errors.required(f"{path}.type", "must specify a metric target type")
+    errors.present(f"{path}.type", target.type, "must specify a metric target type")
     if target.type not in ("Utilization", "Value", "AverageValue"):
         errors.invalid(f"{path}.type", target.type or "", "must be either Utilization, Value, or AverageValue")
     for field, amount in (("value", target.value), ("averageValue", target.average_value)):
@@ -173,8 +165,7 @@ def _check_scaling(errors: FieldErrors, path: str, rules: ScalingRules | None) -
     elif window is not None and window > _LONGEST_WINDOW:
         errors.invalid(f"{path}.stabilizationWindowSeconds", window, f"must be less than or equal to {_LONGEST_WINDOW}")
     errors.one_of(f"{path}.selectPolicy", rules.select_policy, ("Disabled", "Max", "Min"))
-    if not rules.policies:
-        errors.required(f"{path}.policies", "must specify at least one Policy")
+    errors.present(f"{path}.policies", rules.policies, "must specify at least one Policy")
     for index, policy in enumerate(rules.policies):
         at = f"{path}.policies[{index}]"
         if policy.type not in ("Percent", "Pods"):

@@ -32,8 +32,7 @@ def check_claim_template(errors: FieldErrors, path: str, template: PersistentVol
 
 def check_claim_spec(errors: FieldErrors, path: str, spec: PersistentVolumeClaimSpec) -> None:
     """Validate the spec of a claim."""
-    if not spec.access_modes:
-        errors.required(f"{path}.accessModes", "at least 1 access mode is required")
+    errors.present(f"{path}.accessModes", spec.access_modes, "at least 1 access mode is required")
     if spec.selector is not None:
         check_label_selector(errors, f"{path}.selector", spec.selector)
     check_access_modes(errors, f"{path}.accessModes", spec.access_modes)

@@ -14,7 +14,7 @@ from ksched.objects.validation.mounts import check_devices, check_mounts
 from ksched.objects.validation.probes import check_lifecycle, check_probes
 from ksched.objects.validation.quantities import check_requirements
 from ksched.objects.validation.security import check_container_security
-from ksched.objects.validation.values import PROTOCOLS, check, read
+from ksched.objects.validation.values import PROTOCOLS, check, check_required, read
 
 if TYPE_CHECKING:
     from ksched.objects.core.pod import Container, ContainerPort, EphemeralContainer, PodSpec
@@ -147,12 +147,8 @@ def _check_ephemeral(errors: FieldErrors, path: str, container: EphemeralContain
 
 def _check_container(errors: FieldErrors, path: str, container: Container, pod: PodContext) -> None:
     """Apply the rules common to all containers."""
-    if not container.name:
-        errors.required(f"{path}.name")
-    else:
-        check(errors, f"{path}.name", container.name, names.dns_label)
-    if not container.image:
-        errors.required(f"{path}.image")
+    check_required(errors, f"{path}.name", container.name, names.dns_label)
+    errors.present(f"{path}.image", container.image)
     policy = container.termination_message_policy
     errors.one_of(f"{path}.terminationMessagePolicy", policy, ("File", "FallbackToLogsOnError"))
     _check_ports(errors, f"{path}.ports", container.ports)

@@ -43,8 +43,7 @@ def check_dns_config(errors: FieldErrors, path: str, written: Any, policy: str |
         if search != ".":
             check(errors, f"{path}.searches[{index}]", search.removesuffix("."), search_domain)
     for index, option in enumerate(config.options):
-        if not option.name:
-            errors.required(f"{path}.options[{index}]", "must not be empty")
+        errors.present(f"{path}.options[{index}]", option.name, "must not be empty")
 
 
 def check_hostname_override(errors: FieldErrors, path: str, spec: PodSpec) -> None:

@@ -16,7 +16,7 @@ from ksched.objects.core.settings import (
 )
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.values import check, check_no_backsteps, read
+from ksched.objects.validation.values import check, check_no_backsteps, check_required, read
 
 if TYPE_CHECKING:
     from ksched.objects.core.pod import EnvVar
@@ -62,10 +62,7 @@ def check_variables(errors: FieldErrors, path: str, variables: tuple[EnvVar, ...
     """Validate names and sources of variables."""
     for index, variable in enumerate(variables):
         at = f"{path}[{index}]"
-        if not variable.name:
-            errors.required(f"{at}.name")
-        else:
-            check(errors, f"{at}.name", variable.name, names.env_name)
+        check_required(errors, f"{at}.name", variable.name, names.env_name)
         source = read(errors, f"{at}.valueFrom", EnvVarSource, variable.value_from)
         if source is not None:
             _check_source(errors, f"{at}.valueFrom", source, bool(variable.value))
@@ -94,21 +91,12 @@ def _check_source(errors: FieldErrors, path: str, source: EnvVarSource, has_valu
 
 def _check_key(errors: FieldErrors, path: str, selector: KeySelector) -> None:
     check(errors, f"{path}.name", selector.name or "", names.dns_subdomain)
-    if not selector.key:
-        errors.required(f"{path}.key")
-    else:
-        check(errors, f"{path}.key", selector.key, names.config_key)
+    check_required(errors, f"{path}.key", selector.key, names.config_key)
 
 
 def _check_file_key(errors: FieldErrors, path: str, selector: FileKeySelector) -> None:
-    if not selector.key:
-        errors.required(f"{path}.key")
-    else:
-        check(errors, f"{path}.key", selector.key, names.env_name)
-    if not selector.volume_name:
-        errors.required(f"{path}.volumeName")
-    else:
-        check(errors, f"{path}.volumeName", selector.volume_name, names.dns_label)
+    check_required(errors, f"{path}.key", selector.key, names.env_name)
+    check_required(errors, f"{path}.volumeName", selector.volume_name, names.dns_label)
     if not selector.path:
         errors.required(f"{path}.path")
     else:

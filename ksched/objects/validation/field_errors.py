@@ -89,6 +89,11 @@ class FieldErrors:
         body = f"Too many: {count}: must have at most {most} item{'' if most == 1 else 's'}"
         self._add(path, "FieldValueTooMany", body)
 
+    def present(self, path: str, value: object, detail: str = "") -> None:
+        """Require ``value`` to be set and not empty."""
+        if not value:
+            self.required(path, detail)
+
     def one_of(self, path: str, value: str | None, supported: Collection[str]) -> None:
         """Require ``value``, if set, to be one of ``supported``."""
         if value is not None and value not in supported:

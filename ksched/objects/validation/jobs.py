@@ -293,8 +293,7 @@ def _listed(values: tuple[str, ...]) -> str:
 
 
 def _check_success_policy(errors: FieldErrors, path: str, policy: SuccessPolicy, completions: int) -> None:
-    if not policy.rules:
-        errors.required(path, "at least one rules must be specified when the successPolicy is specified")
+    errors.present(path, policy.rules, "at least one rules must be specified when the successPolicy is specified")
     if len(policy.rules) > _MAX_RULES:
         errors.too_many(path, len(policy.rules), _MAX_RULES)
     for index, rule in enumerate(policy.rules):

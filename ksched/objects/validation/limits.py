@@ -19,7 +19,7 @@ from ksched.objects.validation.quantities import (
     check_resource_name,
     overcommit_allowed,
 )
-from ksched.objects.validation.values import check
+from ksched.objects.validation.values import check_required
 
 if TYPE_CHECKING:
     from ksched.objects.core.limits import (
@@ -229,10 +229,7 @@ def _check_ratio(errors: FieldErrors, path: str, ratio: Quantity, bounds: Mappin
 def check_runtime_class(errors: FieldErrors, runtime_class: RuntimeClass) -> None:
     """Validate the handler and the scheduling constraints."""
     handler = runtime_class.handler or ""
-    if not handler:
-        errors.required("handler")
-    else:
-        check(errors, "handler", handler, names.dns_label)
+    check_required(errors, "handler", handler, names.dns_label)
     if runtime_class.scheduling is not None:
         check_labels(errors, "scheduling.nodeSelector", runtime_class.scheduling.node_selector)
         check_tolerations(errors, "scheduling.tolerations", runtime_class.scheduling.tolerations)

@@ -22,12 +22,10 @@ def check_mounts(errors: FieldErrors, path: str, container: Container, volumes: 
     seen: set[str] = set()
     for index, mount in enumerate(container.volume_mounts):
         at, name, place = f"{path}[{index}]", mount.name or "", mount.mount_path or ""
-        if not name:
-            errors.required(f"{at}.name")
+        errors.present(f"{at}.name", name)
         if name not in volumes:
             errors.not_found(f"{at}.name", name)
-        if not place:
-            errors.required(f"{at}.mountPath")
+        errors.present(f"{at}.mountPath", place)
         if place in seen:
             errors.invalid(f"{at}.mountPath", place, "must be unique")
         seen.add(place)
@@ -74,8 +72,7 @@ def check_devices(errors: FieldErrors, path: str, container: Container, volumes:
     for index, device in enumerate(container.volume_devices):
         at, name, place = f"{path}[{index}]", device.name or "", device.device_path or ""
         volume = volumes.get(name)
-        if not name:
-            errors.required(f"{at}.name")
+        errors.present(f"{at}.name", name)
         if name in names_seen:
             errors.invalid(f"{at}.name", name, "must be unique")
         if volume is None:
@@ -83,8 +80,7 @@ def check_devices(errors: FieldErrors, path: str, container: Container, volumes:
         elif volume.persistent_volume_claim is None and volume.ephemeral is None:
             detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
             errors.invalid(f"{at}.name", name, detail)
-        if not place:
-            errors.required(f"{at}.devicePath")
+        errors.present(f"{at}.devicePath", place)
         if place in places_seen:
             errors.invalid(f"{at}.devicePath", place, "must be unique")
         if ".." in place.split("/"):

@@ -49,10 +49,8 @@ _SOURCE: Final = ("apiGroup", "kind", "name")
 
 def _check_source(errors: FieldErrors, path: str, source: Mapping[str, Any]) -> None:
     group, kind, name = (source.get(field) or "" for field in _SOURCE)
-    if not name:
-        errors.required(f"{path}.name")
-    if not kind:
-        errors.required(f"{path}.kind")
+    errors.present(f"{path}.name", name)
+    errors.present(f"{path}.kind", kind)
     if not group and kind != _CLAIM:
         errors.invalid(path, kind, f"must be '{_CLAIM}' when referencing the default apiGroup")
     if group:

@@ -54,8 +54,7 @@ SOURCES: Final = {
 def check_volume(errors: FieldErrors, volume: PersistentVolume) -> None:
     """Validate the spec of a volume."""
     spec = volume.spec
-    if not spec.access_modes:
-        errors.required("spec.accessModes")
+    errors.present("spec.accessModes", spec.access_modes)
     check_access_modes(errors, "spec.accessModes", spec.access_modes)
     _check_capacity(errors, spec)
     policies = ("Delete", "Recycle", "Retain")
@@ -125,8 +124,7 @@ _SAME_SOURCE: Final = "spec.persistentvolumesource is immutable after creation"
 
 def _check_capacity(errors: FieldErrors, spec: PersistentVolumeSpec) -> None:
     capacity = spec.capacity
-    if not capacity:
-        errors.required("spec.capacity")
+    errors.present("spec.capacity", capacity)
     if set(capacity) != {"storage"}:
         shown = {name: str(quantity) for name, quantity in capacity.items()}
         errors.unsupported("spec.capacity", shown if "capacity" in spec.model_fields_set else None, ("storage",))
@@ -139,8 +137,7 @@ def _check_capacity(errors: FieldErrors, spec: PersistentVolumeSpec) -> None:
 
 def _check_source(errors: FieldErrors, spec: PersistentVolumeSpec) -> None:
     given = [field for field in SOURCES if getattr(spec, field) is not None]
-    if not given:
-        errors.required("spec", "must specify a volume type")
+    errors.present("spec", given, "must specify a volume type")
     for position, field in enumerate(given):
         path = f"spec.{SOURCES[field]}"
         if position:
@@ -160,8 +157,7 @@ def _check_local(errors: FieldErrors, path: str, source: LocalVolumeSource) -> N
 
 def _check_csi(errors: FieldErrors, path: str, source: CSIPersistentVolumeSource) -> None:
     check_csi_driver(errors, f"{path}.driver", source.driver or "")
-    if not source.volume_handle:
-        errors.required(f"{path}.volumeHandle")
+    errors.present(f"{path}.volumeHandle", source.volume_handle)
 
 
 _CHECKS: Final[dict[str, Callable[[FieldErrors, str, Any], None]]] = {

@@ -62,8 +62,7 @@ def check_pod_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
             errors.forbidden(f"spec.{field}", "pod updates may not add or remove containers")
             return
         for index, container in enumerate(containers):
-            if not container.image:
-                errors.required(f"spec.{field}[{index}].image")
+            errors.present(f"spec.{field}[{index}].image", container.image)
             check_image(errors, f"spec.{field}[{index}]", container)
     if not _check_deadline(errors, spec.active_deadline_seconds, before.active_deadline_seconds):
         return

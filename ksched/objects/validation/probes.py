@@ -81,15 +81,13 @@ def _check_handlers(
     errors: FieldErrors, path: str, handlers: Mapping[str, _Handler | GRPCAction | None], grace_seconds: int | None
 ) -> None:
     given = {field: handler for field, handler in handlers.items() if handler is not None}
-    if not given:
-        errors.required(path, "must specify a handler type")
+    errors.present(path, given, "must specify a handler type")
     for position, (field, handler) in enumerate(given.items()):
         at = f"{path}.{field}"
         if position:
             errors.forbidden(at, "may not specify more than 1 handler type")
         elif isinstance(handler, ExecAction):
-            if not handler.command:
-                errors.required(f"{at}.command")
+            errors.present(f"{at}.command", handler.command)
         elif isinstance(handler, HTTPGetAction):
             _check_http_get(errors, at, handler)
         elif isinstance(handler, SleepAction):

@@ -16,7 +16,7 @@ from ksched.objects.validation import names
 from ksched.objects.validation.addresses import check_endpoint_ip, check_network
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.metadata import IMMUTABLE, check_labels
-from ksched.objects.validation.values import PROTOCOLS, check, check_port
+from ksched.objects.validation.values import PROTOCOLS, check, check_port, check_required
 
 if TYPE_CHECKING:
     from ksched.objects.core.networking import Service, ServicePort, ServiceSpec
@@ -71,10 +71,7 @@ def _check_external_name(errors: FieldErrors, spec: ServiceSpec) -> None:
         if value:
             errors.forbidden(path, "may not be set for ExternalName services")
     name = (spec.external_name or "").removesuffix(".")
-    if not name:
-        errors.required("spec.externalName")
-    else:
-        check(errors, "spec.externalName", name, names.dns_subdomain)
+    check_required(errors, "spec.externalName", name, names.dns_subdomain)
 
 
 def _check_port(errors: FieldErrors, path: str, port: ServicePort, taken: set[str], *, needs_name: bool) -> None:

@@ -54,8 +54,7 @@ def _check_topology(errors: FieldErrors, path: str, term: TopologySelectorTerm) 
     seen: set[str] = set()
     for index, requirement in enumerate(term.match_label_expressions):
         at, key = f"{path}[{index}]", requirement.key or ""
-        if not requirement.values:
-            errors.required(f"{at}.values")
+        errors.present(f"{at}.values", requirement.values)
         for position, value in enumerate(requirement.values):
             if value in requirement.values[:position]:
                 errors.duplicate(f"{at}.values[{position}]", value)
@@ -69,8 +68,7 @@ def check_attributes_class(errors: FieldErrors, attributes: VolumeAttributesClas
     """Require a valid driver and at least one parameter."""
     _check_provisioner(errors, "driverName", attributes.driver_name or "")
     _check_parameters(errors, attributes.parameters)
-    if not attributes.parameters:
-        errors.required("parameters", "must contain at least one key/value pair")
+    errors.present("parameters", attributes.parameters, "must contain at least one key/value pair")
 
 
 def check_attributes_class_update(errors: FieldErrors, new: VolumeAttributesClass, old: VolumeAttributesClass) -> None:
@@ -104,9 +102,7 @@ def check_csi_driver_update(errors: FieldErrors, new: CSIDriver, old: CSIDriver)
 def check_attachment(errors: FieldErrors, attachment: VolumeAttachment) -> None:
     """Require a driver, a node and a volume."""
     spec = attachment.spec
-    if not spec.attacher:
-        errors.required("spec.attacher")
-    if not spec.node_name:
-        errors.required("spec.nodeName")
+    errors.present("spec.attacher", spec.attacher)
+    errors.present("spec.nodeName", spec.node_name)
     if spec.source.persistent_volume_name is None and spec.source.inline_volume_spec is None:
         errors.required("spec.source", "must specify exactly one of inlineVolumeSpec and persistentVolumeName")

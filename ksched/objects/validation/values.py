@@ -42,6 +42,16 @@ def check(errors: FieldErrors, path: str, value: str, rule: Callable[[str], name
         errors.invalid(path, value, problems)
 
 
+def check_required(
+    errors: FieldErrors, path: str, value: str | None, rule: Callable[[str], names.Problems | None]
+) -> None:
+    """Require a string, and apply a rule to it."""
+    if value:
+        check(errors, path, value, rule)
+    else:
+        errors.required(path)
+
+
 def check_count(errors: FieldErrors, path: str, value: int | None) -> None:
     """Require a non-negative int32. Manifests can hold larger numbers than the API server decodes."""
     if value is not None and value > MAX_INT32:

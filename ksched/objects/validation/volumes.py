@@ -32,6 +32,7 @@ from ksched.objects.validation.values import (
     check_mode,
     check_no_backsteps,
     check_relative,
+    check_required,
     read,
 )
 
@@ -72,10 +73,7 @@ def check_volumes(errors: FieldErrors, path: str, volumes: tuple[Volume, ...]) -
     for index, volume in enumerate(volumes):
         at, name, before = f"{path}[{index}]", volume.name or "", len(errors)
         _check_source(errors, at, volume)
-        if not name:
-            errors.required(f"{at}.name")
-        else:
-            check(errors, f"{at}.name", name, names.dns_label)
+        check_required(errors, f"{at}.name", name, names.dns_label)
         if name in valid:
             errors.duplicate(f"{at}.name", name)
         if len(errors) == before:
@@ -97,8 +95,7 @@ def _check_source(errors: FieldErrors, path: str, volume: Volume) -> None:
         else:
             rule(errors, f"{path}.{field}", source)
         found = True
-    if not found:
-        errors.required(path, "must specify a volume type")
+    errors.present(path, found, "must specify a volume type")
 
 
 def _empty_dir(errors: FieldErrors, path: str, written: Any) -> None:
@@ -122,8 +119,7 @@ def check_host_path(errors: FieldErrors, path: str, written: Any) -> None:
 def _git_repo(errors: FieldErrors, path: str, written: Any) -> None:
     source = read(errors, path, GitRepoVolumeSource, written)
     if source is not None:
-        if not source.repository:
-            errors.required(f"{path}.repository")
+        errors.present(f"{path}.repository", source.repository)
         check_relative(errors, f"{path}.directory", source.directory or "")
 
 
@@ -136,30 +132,26 @@ def _check_partition(
 
 def _gce_persistent_disk(errors: FieldErrors, path: str, source: GCEPersistentDiskVolumeSource) -> None:
     path = path.replace("gcePersistentDisk", "persistentDisk")  # as upstream calls it here
-    if not source.pd_name:
-        errors.required(f"{path}.pdName")
+    errors.present(f"{path}.pdName", source.pd_name)
     _check_partition(errors, path, source)
 
 
 def _aws_elastic_block_store(errors: FieldErrors, path: str, source: AWSElasticBlockStoreVolumeSource) -> None:
-    if not source.volume_id:
-        errors.required(f"{path}.volumeID")
+    errors.present(f"{path}.volumeID", source.volume_id)
     _check_partition(errors, path, source)
 
 
 def _secret(errors: FieldErrors, path: str, written: Any) -> None:
     source = read(errors, path, SecretVolumeSource, written)
     if source is not None:
-        if not source.secret_name:
-            errors.required(f"{path}.secretName")
+        errors.present(f"{path}.secretName", source.secret_name)
         _check_files(errors, path, source.default_mode, source.items)
 
 
 def _config_map(errors: FieldErrors, path: str, written: Any) -> None:
     source = read(errors, path, ConfigMapVolumeSource, written)
     if source is not None:
-        if not source.name:
-            errors.required(f"{path}.name")
+        errors.present(f"{path}.name", source.name)
         _check_files(errors, path, source.default_mode, source.items)
 
 
@@ -167,10 +159,8 @@ def _check_files(errors: FieldErrors, path: str, mode: int | None, items: tuple[
     check_mode(errors, f"{path}.defaultMode", mode)
     for index, item in enumerate(items):
         at = f"{path}.items[{index}]"
-        if not item.key:
-            errors.required(f"{at}.key")
-        if not item.path:
-            errors.required(f"{at}.path")
+        errors.present(f"{at}.key", item.key)
+        errors.present(f"{at}.path", item.path)
         check_file_name(errors, f"{at}.path", item.path or "")
         check_mode(errors, f"{at}.mode", item.mode)
 
@@ -180,17 +170,14 @@ def check_nfs(errors: FieldErrors, path: str, written: Any) -> None:
     source = read(errors, path, NFSVolumeSource, written)
     if source is None:
         return
-    if not source.server:
-        errors.required(f"{path}.server")
-    if not source.path:
-        errors.required(f"{path}.path")
+    errors.present(f"{path}.server", source.server)
+    errors.present(f"{path}.path", source.path)
     if not (source.path or "").startswith("/"):
         errors.invalid(f"{path}.path", source.path or "", "must be an absolute path")
 
 
 def _iscsi(errors: FieldErrors, path: str, source: ISCSIVolumeSource) -> None:
-    if not source.target_portal:
-        errors.required(f"{path}.targetPortal")
+    errors.present(f"{path}.targetPortal", source.target_portal)
     if not source.iqn:
         errors.required(f"{path}.iqn")
     else:
@@ -210,15 +197,12 @@ def _check_iscsi_name(errors: FieldErrors, path: str, name: str) -> None:
 
 
 def _claim(errors: FieldErrors, path: str, source: PersistentVolumeClaimVolumeSource) -> None:
-    if not source.claim_name:
-        errors.required(f"{path}.claimName")
+    errors.present(f"{path}.claimName", source.claim_name)
 
 
 def _rbd(errors: FieldErrors, path: str, source: RBDVolumeSource) -> None:
-    if not source.monitors:
-        errors.required(f"{path}.monitors")
-    if not source.image:
-        errors.required(f"{path}.image")
+    errors.present(f"{path}.monitors", source.monitors)
+    errors.present(f"{path}.image", source.image)
 
 
 def _downward_api(errors: FieldErrors, path: str, written: Any) -> None:
@@ -231,8 +215,7 @@ def _downward_api(errors: FieldErrors, path: str, written: Any) -> None:
 
 def _check_pod_file(errors: FieldErrors, path: str, file: DownwardAPIVolumeFile) -> None:
     """Validate a downward API file. As upstream, errors have no index."""
-    if not file.path:
-        errors.required(f"{path}.path")
+    errors.present(f"{path}.path", file.path)
     check_file_name(errors, f"{path}.path", file.path or "")
     if file.field_ref is not None:
         check_field(errors, f"{path}.fieldRef", file.field_ref, FILE_FIELDS)
@@ -264,8 +247,7 @@ def _flex_volume(errors: FieldErrors, path: str, written: Any) -> None:
     source = read(errors, path, FlexVolumeSource, written)
     if source is None:
         return
-    if not source.driver:
-        errors.required(f"{path}.driver")
+    errors.present(f"{path}.driver", source.driver)
     for key in source.options:
         if f".{key.partition('/')[0].lower()}".endswith((".kubernetes.io", ".k8s.io")):
             errors.invalid(f"{path}.options[{key}]", key, "kubernetes.io and k8s.io namespaces are reserved")
@@ -273,10 +255,8 @@ def _flex_volume(errors: FieldErrors, path: str, written: Any) -> None:
 
 def _azure_disk(errors: FieldErrors, path: str, source: AzureDiskVolumeSource) -> None:
     uri, kind = source.disk_uri or "", source.kind
-    if not source.disk_name:
-        errors.required(f"{path}.diskName")
-    if not uri:
-        errors.required(f"{path}.diskURI")
+    errors.present(f"{path}.diskName", source.disk_name)
+    errors.present(f"{path}.diskURI", uri)
     errors.one_of(f"{path}.cachingMode", source.caching_mode, _CACHING_MODES)
     errors.one_of(f"{path}.kind", kind, _AZURE_KINDS)
     if kind == "Managed" and not uri.startswith("/subscriptions/"):
@@ -348,8 +328,7 @@ def _projected(errors: FieldErrors, path: str, written: Any) -> None:
         at = f"{path}.sources[{index}]"
         for field, files in (("secret", source.secret), ("configMap", source.config_map)):
             if files is not None:
-                if not files.name:
-                    errors.required(f"{at}.{field}.name")
+                errors.present(f"{at}.{field}.name", files.name)
                 _check_files(errors, f"{at}.{field}", None, files.items)
                 for item in files.items:
                     take(item.path, files.name)

@@ -77,8 +77,7 @@ def _check_replica_template(errors: FieldErrors, selector: LabelSelector | None,
 def check_replication_controller(errors: FieldErrors, spec: ReplicationControllerSpec) -> None:
     """Validate a ReplicationController. The template is optional, since spreading reads only the selector."""
     errors.at_least("spec.minReadySeconds", spec.min_ready_seconds, 0)
-    if not spec.selector:
-        errors.required("spec.selector")
+    errors.present("spec.selector", spec.selector)
     check_count(errors, "spec.replicas", spec.replicas)
     if spec.template is not None:
         check_selected(errors, _PATH, spec.selector, spec.template)

@@ -10,7 +10,6 @@ import numpy as np
 from ksched.objects import Node, PodSpec, Taint
 from ksched.objects.core.tolerations import find_untolerated
 from ksched.objects.gpu import MODEL_LABEL
-from ksched.objects.machinery.selectors import NodeSelector, node_selector_matches
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.specs import cluster_nodes, shapes_of
@@ -48,7 +47,7 @@ class EmptyCluster:
         for shape, spec in enumerate(specs):
             wanted = repr((spec.node_selector, spec.affinity, spec.tolerations)) if _choosy(spec) else ""
             if wanted not in rows:
-                rows[wanted] = [_tolerated(spec, node) and _selected(spec, node) for node in self.kinds]
+                rows[wanted] = [_tolerated(spec, node) and spec.selects(node) for node in self.kinds]
             result[shape] = rows[wanted]
         return result
 
@@ -62,7 +61,7 @@ def empty_cluster(trace: Trace) -> EmptyCluster:
 def _named_nodes(specs: Sequence[PodSpec]) -> set[str]:
     """Collect the node names that pods select or avoid, as DaemonSet pods do."""
     names = {spec.node_selector.get(HOSTNAME_LABEL, "") for spec in specs}
-    for required in filter(None, map(_required, specs)):
+    for required in filter(None, (spec.required_nodes for spec in specs)):
         for term in required.node_selector_terms:
             names.update(value for need in (*term.match_fields, *term.match_expressions) for value in need.values)
     return names
@@ -102,7 +101,7 @@ def obstacle(spec: PodSpec, nodes: Sequence[Node]) -> str:
             return f"requests {name} {shown(name, value)}, no node has more than {shown(name, most)}"
     amounts = ", ".join(f"{name} {shown(name, value)}" for name, value in asked.items() if value)
     wanted = wanted_labels(spec)
-    selected = [node for node in nodes if _selected(spec, node)]
+    selected = [node for node in nodes if spec.selects(node)]
     if not selected:
         there = sorted({node.metadata.labels[MODEL_LABEL] for node in nodes if MODEL_LABEL in node.metadata.labels})
         known = f" (available models: {', '.join(there)})" if "GPU model" in wanted and there else ""
@@ -124,19 +123,6 @@ def _tolerated(spec: PodSpec, node: Node) -> bool:
     return find_untolerated(taints, spec.tolerations, BLOCKING_EFFECTS) is None
 
 
-def _selected(spec: PodSpec, node: Node) -> bool:
-    labels = node.metadata.labels
-    if any(labels.get(key) != value for key, value in spec.node_selector.items()):
-        return False
-    required = _required(spec)
-    return required is None or node_selector_matches(required, labels, node.name)
-
-
-def _required(spec: PodSpec) -> NodeSelector | None:
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    return affinity.required_during_scheduling_ignored_during_execution if affinity else None
-
-
 def wanted_labels(spec: PodSpec) -> str:
     """Describe the node labels that a spec requires; "" for none."""
     return " or ".join(_alternatives(spec))
@@ -144,7 +130,7 @@ def wanted_labels(spec: PodSpec) -> str:
 
 def _alternatives(spec: PodSpec) -> Iterator[str]:
     selected = [f"label {key}={value}" for key, value in spec.node_selector.items()]
-    required = _required(spec)
+    required = spec.required_nodes
     for term in required.node_selector_terms if required else ():
         parts = selected + [f"name {need.operator} {', '.join(need.values)}" for need in term.match_fields]
         for need in term.match_expressions:

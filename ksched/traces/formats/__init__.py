@@ -11,7 +11,6 @@ from ksched.errors import InputError, nearest
 from ksched.traces.trace import Trace
 
 ENTRY_POINT_GROUP = "ksched.traces"
-ENDINGS = (".csv", ".csv.gz", ".json", ".json.gz", ".swf", ".swf.gz", ".txt", ".parquet", ".yaml")
 
 
 @dataclass(frozen=True)

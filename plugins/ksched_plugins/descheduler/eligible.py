@@ -8,7 +8,7 @@ from ksched.framework.descheduling import PREFER_NO_EVICTION
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
-from ksched_plugins.kubernetes.node_selection import labels_match, selector_matches
+from ksched_plugins.kubernetes.node_selection import selected_by
 
 _QUALITY = ("BestEffort", "Burstable", "Guaranteed")
 
@@ -21,10 +21,7 @@ def first_to_go(pod: PodView) -> tuple[int, int, bool]:
 
 def matching(pod: PodView, nodes: NodeView) -> BoolArray:
     """Return the nodes that match the pod's nodeSelector and required node affinity, bool[n]."""
-    found = labels_match(pod.spec.node_selector, nodes)
-    affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
-    required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
-    return found if required is None else found & selector_matches(required, nodes)
+    return selected_by(pod.spec, nodes)
 
 
 def tolerated(pod: PodView, nodes: NodeView) -> BoolArray:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from ksched.framework.claimed_devices import ClaimedDevices, DeviceId
+from ksched.objects import tolerates
 from ksched.objects.apis.device_selectors import CompilationError, SelectorError, selects
 from ksched.objects.apis.devices import (
     ALL,
@@ -357,19 +358,9 @@ def _attribute(device: Device, name: str, driver: str) -> DeviceAttribute | None
 
 def _keeps_away(taints: Iterable[DeviceTaint], tolerations: Sequence[DeviceToleration]) -> bool:
     return any(
-        taint.effect in _PREVENTING and not any(_tolerates(toleration, taint) for toleration in tolerations)
+        taint.effect in _PREVENTING and not any(tolerates(toleration, taint) for toleration in tolerations)
         for taint in taints
     )
-
-
-def _tolerates(toleration: DeviceToleration, taint: DeviceTaint) -> bool:
-    if toleration.effect and toleration.effect != taint.effect:
-        return False
-    if toleration.key and toleration.key != taint.key:
-        return False
-    if toleration.operator in (None, "", "Equal"):
-        return (toleration.value or "") == (taint.value or "")
-    return toleration.operator == "Exists"
 
 
 @dataclass(frozen=True, slots=True)

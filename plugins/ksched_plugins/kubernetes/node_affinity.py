@@ -22,7 +22,7 @@ from ksched.framework import (
     Status,
 )
 from ksched.framework.events import NODE
-from ksched.objects import Node, NodeSelector, PreferredSchedulingTerm, node_selector_matches
+from ksched.objects import Node, PreferredSchedulingTerm, node_selector_matches
 from ksched.objects import NodeAffinity as NodeAffinityRules
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array
@@ -81,7 +81,7 @@ class NodeAffinity:
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | PreFilterResult | None:
         """Skip pods without rules; terms on metadata.name narrow the nodes before any is evaluated."""
-        required = _required(pod)
+        required = pod.spec.required_nodes
         if required is None and self._added_required is None and not pod.spec.node_selector:
             return Status.skip()
         names = named_nodes(required.node_selector_terms) if required else None
@@ -99,7 +99,7 @@ class NodeAffinity:
             enforced = selector_matches(self._added_required, nodes)
             rejects.append(Reject(~enforced, REASON_ENFORCED, resolvable=False))
         matching = labels_match(pod.spec.node_selector, nodes)
-        required = _required(pod)
+        required = pod.spec.required_nodes
         if required is not None:
             matching &= selector_matches(required, nodes)
         rejects.append(Reject(enforced & ~matching, REASON_POD, resolvable=False))
@@ -113,7 +113,7 @@ class NodeAffinity:
             for key, value in pod.spec.node_selector.items()
             if labels.get(key) != value
         ]
-        rules = {"the profile's addedAffinity": self._added_required, "required node affinity": _required(pod)}
+        rules = {"the profile's addedAffinity": self._added_required, "required node affinity": pod.spec.required_nodes}
         for source, selector in rules.items():
             if selector is not None and not node_selector_matches(selector, labels, name):
                 terms = [unmatched(term, labels, name) for term in selector.node_selector_terms]
@@ -140,7 +140,7 @@ class NodeAffinity:
         labels, name = node.metadata.labels, node.metadata.name or ""
         if any(labels.get(key) != value for key, value in pod.spec.node_selector.items()):
             return False
-        required = (self._added_required, _required(pod))
+        required = (self._added_required, pod.spec.required_nodes)
         return all(rule is None or node_selector_matches(rule, labels, name) for rule in required)
 
     def _preferred(self, pod: PodView) -> tuple[PreferredSchedulingTerm, ...]:
@@ -160,8 +160,3 @@ def _unknown_keys(model: BaseModel) -> Iterator[str]:
 def _rules(pod: PodView) -> NodeAffinityRules | None:
     affinity = pod.spec.affinity
     return affinity.node_affinity if affinity else None
-
-
-def _required(pod: PodView) -> NodeSelector | None:
-    rules = _rules(pod)
-    return rules.required_during_scheduling_ignored_during_execution if rules else None

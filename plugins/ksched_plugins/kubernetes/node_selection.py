@@ -22,8 +22,7 @@ from ksched.tables.arrays import BoolArray
 def selected_by(spec: PodSpec, nodes: NodeView) -> BoolArray:
     """Return the nodes that match the pod's nodeSelector and required node affinity, bool[n]."""
     matching = labels_match(spec.node_selector, nodes)
-    rules = spec.affinity.node_affinity if spec.affinity else None
-    required = rules.required_during_scheduling_ignored_during_execution if rules else None
+    required = spec.required_nodes
     return matching if required is None else matching & selector_matches(required, nodes)
 
 

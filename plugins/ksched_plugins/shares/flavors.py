@@ -42,8 +42,7 @@ def mismatch(flavor: Flavor, spec: PodSpec) -> str | None:
     labels = flavor.labels
     if any(labels.get(key, value) != value for key, value in spec.node_selector.items()):
         return f"the pod's nodeSelector contradicts the nodeLabels of the ResourceFlavor {flavor.name}"
-    rules = spec.affinity.node_affinity if spec.affinity else None
-    required = rules.required_during_scheduling_ignored_during_execution if rules else None
+    required = spec.required_nodes
     if required is None or not required.node_selector_terms:
         return None
     for term in required.node_selector_terms:

@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ksched.inspection import divergence
-from ksched.inspection.divergence import divergences, first_difference
+from ksched.inspection.divergence import divergences
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
 from tests.unit.experiments.recorded import POLICIES, record
@@ -106,7 +106,11 @@ DIFFERENCES = {
 @pytest.mark.parametrize("case", DIFFERENCES)
 def test_the_first_difference_of_two_tables(case: str) -> None:
     a, b, expected = DIFFERENCES[case]
-    assert first_difference(choices(*a), choices(*b)) == first_difference(choices(*b), choices(*a)) == expected
+    assert (
+        RecordedChoices.first_difference(choices(*a), choices(*b))
+        == RecordedChoices.first_difference(choices(*b), choices(*a))
+        == expected
+    )
 
 
 def test_what_cannot_be_simulated_again_is_still_located(results: Path, tmp_path: Path) -> None:

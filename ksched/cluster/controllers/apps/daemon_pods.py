@@ -18,7 +18,6 @@ from ksched.objects.machinery.selectors import (
     NodeSelector,
     NodeSelectorRequirement,
     NodeSelectorTerm,
-    node_selector_matches,
 )
 
 _GENERATION_LABEL = "pod-template-generation"
@@ -56,21 +55,12 @@ class Placement:
     """Node eligibility for a DaemonSet."""
 
     def __init__(self, daemon_set: DaemonSet) -> None:
-        spec = daemon_set.spec.template.spec
-        self._node_name = spec.node_name
-        self._labels = spec.node_selector
-        node_affinity = spec.affinity.node_affinity if spec.affinity is not None else None
-        self._selector = (
-            node_affinity.required_during_scheduling_ignored_during_execution if node_affinity is not None else None
-        )
-        self._tolerations = tolerations(spec)
+        self._spec = daemon_set.spec.template.spec
+        self._tolerations = tolerations(self._spec)
 
     def on(self, node: Node) -> tuple[bool, bool]:
         """Return whether the node should get a pod, and whether an existing pod may stay."""
-        labels = node.metadata.labels
-        if (self._node_name and self._node_name != node.name) or self._labels.items() - labels.items():
-            return False, False
-        if self._selector is not None and not node_selector_matches(self._selector, labels, node.name):
+        if (self._spec.node_name and self._spec.node_name != node.name) or not self._spec.selects(node):
             return False, False
         if find_untolerated(node.spec.taints, self._tolerations, (NO_EXECUTE, NO_SCHEDULE)) is None:
             return True, True
@@ -99,8 +89,7 @@ def target(pod: Pod) -> str | None:
     """Return the node that the pod is on or was made for."""
     if pod.spec.node_name:
         return pod.spec.node_name
-    node_affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
-    required = node_affinity.required_during_scheduling_ignored_during_execution if node_affinity is not None else None
+    required = pod.spec.required_nodes
     for term in required.node_selector_terms if required is not None else ():
         for field in term.match_fields:
             if field.key == METADATA_NAME and field.operator == IN:

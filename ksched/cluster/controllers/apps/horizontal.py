@@ -13,14 +13,13 @@ from ksched.cluster.controllers.apps.scaling import History, Tolerance, UsageSou
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import is_active, ready_since
-from ksched.cluster.controllers.common.status import set_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, HorizontalPodAutoscalerStatus, MetricSpec
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import SCALE
-from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.machinery.meta import Condition, condition_of, set_condition
 from ksched.objects.machinery.quantity import BINARY_SI, DECIMAL_SI, Quantity
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.resources import CPU, MEMORY, is_sidecar, pod_requests

@@ -9,18 +9,7 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.workqueue import Call, call
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.base import KubeModel
-from ksched.objects.machinery.meta import Condition, KubeObject, condition_of
-
-
-def set_condition(conditions: Iterable[Condition], new: Condition, now: str) -> tuple[Condition, ...]:
-    """Replace or append a condition (UpdatePodCondition). The transition time changes only with the status."""
-    before = tuple(conditions)
-    old = condition_of(before, new.type or "")
-    since = old.last_transition_time if old is not None and old.status == new.status else now
-    new = new.replaced(last_transition_time=since)
-    if old is None:
-        return (*before, new)
-    return tuple(new if condition is old else condition for condition in before)
+from ksched.objects.machinery.meta import Condition, KubeObject, set_condition
 
 
 def without(conditions: Iterable[Condition], kind: str) -> tuple[Condition, ...]:

@@ -20,7 +20,6 @@ from ksched.cluster.controllers.common.pods import (
     ready_since,
     removal_order,
 )
-from ksched.cluster.controllers.common.status import set_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.cluster.controllers.jobs import indexes
 from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
@@ -39,7 +38,7 @@ from ksched.cluster.controllers.jobs.tracking import (
 )
 from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import Pod
-from ksched.objects.machinery.meta import Condition, condition_of
+from ksched.objects.machinery.meta import Condition, condition_of, set_condition
 from ksched.objects.wellknown import COMPLETION_INDEX, SUCCEEDED
 from ksched.sim.kernel import SECOND
 

@@ -11,14 +11,14 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import is_finished, ready_since, referred
 from ksched.cluster.controllers.common.selected_pods import SelectedPods
-from ksched.cluster.controllers.common.status import set_condition, set_pod_condition
+from ksched.cluster.controllers.common.status import set_pod_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.objects.apis.apps import Deployment
 from ksched.objects.apis.policy import PodDisruptionBudget, PodDisruptionBudgetStatus
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import SCALE
-from ksched.objects.machinery.meta import Condition, OwnerReference, condition_of
+from ksched.objects.machinery.meta import Condition, OwnerReference, condition_of, set_condition
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import DISRUPTION_TARGET
 from ksched.sim.kernel import MINUTE

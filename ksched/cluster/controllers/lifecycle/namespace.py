@@ -8,14 +8,13 @@ from typing import Any, NamedTuple
 from ksched.cluster.apiserver.deletion import BACKGROUND
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.pods import is_finished
-from ksched.cluster.controllers.common.status import set_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.objects.core.configuration import ConfigMap, ServiceAccount
 from ksched.objects.core.namespace import Namespace
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import Kind
-from ksched.objects.machinery.meta import Condition, KubeObject, ObjectMeta
+from ksched.objects.machinery.meta import Condition, KubeObject, ObjectMeta, set_condition
 from ksched.sim.kernel import MINUTE, SECOND
 
 FINALIZER = "kubernetes"

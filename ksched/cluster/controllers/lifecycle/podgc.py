@@ -10,13 +10,12 @@ from typing import Any
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.pods import is_finished
-from ksched.cluster.controllers.common.status import set_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
 from ksched.cluster.controllers.nodes.taints import OUT_OF_SERVICE, has_taint, ready_status
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
-from ksched.objects.machinery.meta import Condition
+from ksched.objects.machinery.meta import Condition, set_condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED
 from ksched.sim.kernel import SECOND, Timer
 

@@ -15,7 +15,6 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.machinery.selectors import node_selector_matches
 from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, pod_requests
 
 _OUT_OF: Final = "OutOf"
@@ -78,7 +77,7 @@ class Capacity:
 
     def broken_rule(self, spec: PodSpec, needs: Needs, *, is_static: bool) -> Refusal | None:
         """Return a reason to reject a pod other than a lack of resources, or None."""
-        if (spec.node_selector or spec.affinity is not None) and not selects(spec, self.node):
+        if (spec.node_selector or spec.affinity is not None) and not spec.selects(self.node):
             return _broken("NodeAffinity")
         if needs.ports and any(_collide(port, taken) for port in needs.ports for taken in self._ports):
             return _broken("NodePorts")
@@ -120,16 +119,6 @@ def _broken(rule: str) -> Refusal:
 def is_refusal(reason: str | None) -> bool:
     """Return whether a failure reason comes from kubelet admission."""
     return reason is not None and re.match(REJECTIONS, reason) is not None
-
-
-def selects(spec: PodSpec, node: Node) -> bool:
-    """Return whether the pod's node selector and required node affinity match the node."""
-    labels = node.metadata.labels
-    if any(labels.get(key) != value for key, value in spec.node_selector.items()):
-        return False
-    affinity = spec.affinity.node_affinity if spec.affinity is not None else None
-    required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
-    return required is None or node_selector_matches(required, labels, node.name)
 
 
 def _is_repelled(spec: PodSpec, node: Node) -> bool:

@@ -12,7 +12,6 @@ from typing import Any, Final, Protocol
 
 from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.kubelet.context import KubeletContext
-from ksched.cluster.kubelet.node.admission import selects
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.objects.core.pod import Pod
@@ -44,7 +43,7 @@ class StaticPods:
         """Run the pods of these manifests that belong to this node."""
         for manifest in manifests:
             pod: Any = default(parse(manifest))
-            if selects(pod.spec, self._kubelet.capacity.node):
+            if pod.spec.selects(self._kubelet.capacity.node):
                 pod = self._placed(pod, manifest)
                 self._workers[pod.metadata.uid] = self._kubelet.run_static(pod)
                 self._create_mirror(pod)
