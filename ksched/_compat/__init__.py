@@ -1,7 +1,7 @@
 """Keep the modules, names and methods of earlier releases working, each with a DeprecationWarning.
 
-To move a module or a name, add a line to ``moved.json``. Paths are relative to ``ksched``, except those in
-``ksched_plugins``. A target is imported on first use.
+To move a module or a name, or to rename a method, add a line to ``moved.json``. Paths are relative to ``ksched``,
+except those in ``ksched_plugins``. A target is imported on first use.
 """
 
 from __future__ import annotations
@@ -16,14 +16,16 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any
 
+from ksched._compat.deprecation import deprecated, warn
 from ksched._compat.deprecation import renamed_argument as renamed_argument
-from ksched._compat.deprecation import warn
 
 _MOVED = json.loads(Path(__file__).with_name("moved.json").read_bytes())
 MOVED_MODULES: dict[str, str] = _MOVED["modules"]
 """Module or package that no longer exists -> its successor. Each module of a moved package needs its own line."""
 MOVED_NAMES: dict[str, dict[str, str]] = _MOVED["names"]
 """Module, existing or moved -> new module -> the names that went there, with ``old=new`` for a renamed one."""
+_METHODS: dict[str, dict[str, str]] = _MOVED["methods"]
+"""Module -> ``Class.old`` -> the method's new name."""
 _ADVICE: dict[str, str] = _MOVED["advice"]
 """A target that exists only for compatibility -> what to use instead."""
 
@@ -89,7 +91,12 @@ class _ExistingModuleLoader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         _forward_missing_names(module)
-        if extension := EXTENSIONS.get(module.__name__.removeprefix("ksched.")):
+        path = module.__name__.removeprefix("ksched.")
+        for old, new in _METHODS.get(path, {}).items():
+            owner, name = old.split(".")
+            cls = getattr(module, owner)
+            setattr(cls, name, deprecated(old, f"{owner}.{new}")(getattr(cls, new)))
+        if extension := EXTENSIONS.get(path):
             import_module(absolute(extension))
 
 
@@ -103,7 +110,8 @@ class _MovedModuleImporter:
         is_parent = old in _PARENTS
         if old in MOVED_MODULES:
             return ModuleSpec(name, self, origin=name, is_package=is_parent)  # type: ignore[arg-type]
-        spec = PathFinder.find_spec(name, path) if is_parent or old in MOVED_NAMES or old in EXTENSIONS else None
+        has_changed = is_parent or old in MOVED_NAMES or old in _METHODS or old in EXTENSIONS
+        spec = PathFinder.find_spec(name, path) if has_changed else None
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             spec.loader = _ExistingModuleLoader(name, spec.loader.path)
         return spec

@@ -31,9 +31,6 @@ class Signatures:
 
 @added_to(Framework)
 class _Framework(Framework):
-    asked = deprecated("Framework.asked", "Framework.plugins_for")(Framework.plugins_for)
-    rejected = deprecated("Framework.rejected", "Framework.preemption_helper")(Framework.preemption_helper)
-
     @property
     @deprecated("Framework.signatures", "Framework.evaluation")
     def signatures(self) -> Signatures:
@@ -88,7 +85,6 @@ class _Framework(Framework):
 
 @added_to(DryRuns)
 class _DryRuns(DryRuns):
-    lineups = deprecated("PreemptionHelper.lineups", "eviction_order")(DryRuns.eviction_order)
     dry_run = renamed_argument("lineups", "order")(DryRuns.dry_run)
 
     @property

@@ -4,10 +4,11 @@ A feature's package has:
 
 - ``__init__.py`` with ``TABLES``, the names of the result tables it records;
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
-- ``report.py``, which runs never import, with ``TABLES`` (descriptions of those tables), ``METRICS`` and
-  ``section(comparison, workload)`` (see :mod:`ksched.report.page.sections`). It may also have ``REPORT_TABLES``
-  (descriptions of the section's data), ``time_marks(comparison, workload)`` (intervals to mark on time axes),
-  ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
+- ``tables.yaml``, which describes those tables under ``recorded`` and the section's data under ``report``, in the
+  format of ``ksched/report/data/tables.yaml``;
+- ``report.py``, which runs never import, with ``METRICS`` and ``section(comparison, workload)`` (see
+  :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
+  axes), ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
 """
 
 from __future__ import annotations

@@ -76,8 +76,6 @@ class FreeCapacity:
             wanted = self._wanted[pod.info] = np.array(amounts, dtype=np.int64)
         return wanted
 
-    wanted_by = request_of  # released name
-
     def takes(self, pod: PodView) -> BoolArray:
         """Return the nodes on which the pod fits, bool[nodes]."""
         enough: BoolArray = count_fitting(self.free, self.request_of(pod)) > 0

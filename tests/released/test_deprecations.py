@@ -51,6 +51,7 @@ def warned(source):
         ("from ksched.traces.replay import replay", 1, "timestamp, inflate or snapshot"),
         ("from ksched_plugins.queues.job_preemption import select_victims", 1, "plan.start"),
         ("framework.asked('bind', pod)", 1, "Framework.plugins_for"),
+        ("from ksched_plugins.shares.owners import Holdings\nHoldings('user').give_back(pod)", 2, "Holdings.release"),
         ("framework.signatures", 1, "Framework.evaluation"),
         (f"{SUBCLASS}  super().post_bind(*args)\nMine(Mine.Args()).post_bind(0, pod, 'a')", 4, "plan_jobs"),
         (OVERRIDE, 1, "places_planned_jobs = True"),

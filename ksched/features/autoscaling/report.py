@@ -6,7 +6,6 @@ import math
 
 from ksched.accounting import states
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
@@ -59,21 +58,6 @@ def nodes_mean(run: RunTables) -> float:
 TERMS = {"nodes_mean": "nodes on average"}
 SUMMARY_METRICS = ("cost",)
 METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
-
-
-NODE_COSTS = Table(
-    "node_costs",
-    "One row per billed node, in provisioning order. Requires `autoscaling` with groups.",
-    (
-        Column("node", "text", "Name."),
-        Column("group", "text", "Its node group."),
-        Column("price_per_hour", "number", "Node price.", "currency of the experiment per hour"),
-        time_column("t_from_us", "When it was requested."),
-        time_column("t_to_us", "When it was released, or the run ended."),
-    ),
-)
-
-TABLES = (NODE_COSTS,)
 
 
 def section(comparison: Comparison, workload: str) -> Section:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -19,7 +20,7 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.columns import read_tables
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.headlines import ordered
@@ -28,62 +29,9 @@ from ksched.report.page.section import Section
 from ksched.report.page.tables import metric_table
 from ksched.report.views.series import Floats, bin_means, over_time, ratio, runs_of
 
-
-def _phase(name: str, meaning: str) -> Column:
-    return Column(name, "integer", meaning, "us")
-
-
-STARTUP = Table(
-    "startup",
-    "One row per pod that ran, in the order of `pods`: consecutive phases of its start-up latency, from creation to "
-    "Running. Requires a cluster with latencies.",
-    (
-        Column("pod", "text", "Namespace and name."),
-        Column("row", "integer", "Its row in `pods`, from 0."),
-        _phase("queue_us", "Waiting for the scheduler, failed attempts and back-off included."),
-        _phase("schedule_us", "The scheduling cycle that found its node."),
-        _phase("bind_us", "From that decision until the api-server had the binding: Permit, PreBind, Bind."),
-        _phase(
-            "pull_us",
-            "Until its last image was pulled, including init containers that ran earlier.",
-        ),
-        _phase(
-            "start_us", "Remaining time on the node: watch delivery, sandbox and container start, and status update."
-        ),
-    ),
-)
-
+STARTUP, CONTROL_PLANE = read_tables(Path(__file__).parent, "recorded")
 PHASES = tuple(name for name in STARTUP.names if name.endswith("_us"))
 """The columns of ``startup`` whose sum is the start-up time, in the order in which they happen."""
-
-
-def _requests(component: str, of: str) -> Column:
-    return Column(f"{component}_requests", "integer", f"Requests of {of} to the api-server.")
-
-
-def _queue(name: str, meaning: str) -> Column:
-    return Column(name, "integer", f"Pods in the scheduler's queue now: {meaning}.", "pods")
-
-
-CONTROL_PLANE = Table(
-    "control_plane",
-    "One row per sample in runs with latencies or `faults`: the load since the previous sample, without lease "
-    "renewals. With checkpoints alone, only the queue lengths are measured and the other counts are null.",
-    (
-        time_column("t_us", "When the sample was taken, as in `samples`."),
-        _requests("scheduler", "the scheduler"),
-        _requests("controller", "controllers"),
-        _requests("kubelet", "kubelets"),
-        _requests("other", "other clients, such as the one that submits the workloads"),
-        Column("watch_events", "integer", "Events sent to watching clients."),
-        Column("etcd_writes", "integer", "Objects written to etcd, or deleted there."),
-        Column("etcd_write_mean_us", "number", "Mean etcd write latency; null without writes.", "us"),
-        Column("etcd_write_p99_us", "number", "99th percentile of etcd write latency.", "us"),
-        _queue("active_pods", "ready to be scheduled"),
-        _queue("backoff_pods", "in back-off"),
-        _queue("unschedulable_pods", "unschedulable, waiting for a cluster event"),
-    ),
-)
 
 
 PHASE_NAMES = {
@@ -99,7 +47,7 @@ _STATISTICS = ("mean", "p50", "p99")
 @once_a_run
 def phases(run: RunTables) -> pd.DataFrame | None:
     """Return each started pod's seconds by phase (column), or None without latencies or started pods."""
-    startup = run.optional(STARTUP.name)
+    startup = run.optional("startup")
     if startup is None or not run.run.pending_time_meaningful:
         return None
     startup = startup[startup["row"].isin(run.pods.index)]
@@ -144,21 +92,20 @@ QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
 @metric("api_requests", title="Requests to the api-server", unit="requests", better="lower")
 def api_requests(run: RunTables) -> float:
     """Requests of all components and users together, over the run; renewals of leases are not counted."""
-    load = run.in_window(CONTROL_PLANE.name)
+    load = run.in_window("control_plane")
     return math.nan if load is None else float(load[list(REQUESTS)].to_numpy(dtype="float64", na_value=math.nan).sum())
 
 
 @metric("etcd_write_mean", title="Write to etcd, mean", unit="s", better="lower")
 def etcd_write_mean(run: RunTables) -> float:
     """Mean latency of the api-server's writes to etcd, in seconds."""
-    load = run.in_window(CONTROL_PLANE.name)
+    load = run.in_window("control_plane")
     if load is None or not load["etcd_writes"].any():
         return math.nan
     written = load[load["etcd_writes"] > 0]
     return float(np.average(written["etcd_write_mean_us"], weights=written["etcd_writes"])) / 1e6
 
 
-TABLES = (STARTUP, CONTROL_PLANE)
 TERMS = {"api_requests": "API requests", "etcd_write_mean": "mean etcd write latency"}
 SUMMARY_METRICS = ("startup_mean",)
 METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean)
@@ -190,7 +137,7 @@ def section(comparison: Comparison, workload: str) -> Section:
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Bin the load over time."""
-    series = over_time(comparison, workload, CONTROL_PLANE.name, LOADS, _load)
+    series = over_time(comparison, workload, "control_plane", LOADS, _load)
     return series if series["value"].notna().any() else series[:0]
 
 

@@ -8,7 +8,6 @@ from collections import Counter
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.section import Section
@@ -45,39 +44,6 @@ def control_plane_down(run: RunTables) -> float:
     return seconds
 
 
-FAULTS = Table(
-    "faults",
-    "One row per injected fault, in time order. Requires `faults`.",
-    (
-        time_column("t_begin_us", "When it began."),
-        time_column("t_end_us", "When it ended; null: still active at the end of the run."),
-        Column("kind", "text", "Fault type: node_crash, etcd_crash, ..."),
-        Column("target", "text", "What failed."),
-        Column("nodes", "list", "The names of the nodes that failed, if any."),
-    ),
-)
-
-LOSSES = Table(
-    "losses",
-    "One row per interrupted pod, in time order, with the work that its replacement must repeat (0 for services). "
-    "Requires `faults`.",
-    (
-        time_column("t_us", "When it was stopped."),
-        Column("pod", "text", "Namespace and name."),
-        Column("workload", "text", "As in `pods`."),
-        Column(
-            "cause",
-            "text",
-            "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction, node_pressure, "
-            "node_left (the trace removed the node), gang_restart, out_of_memory, deletion, or Kubernetes' own reason.",
-        ),
-        Column("run_s", "number", "Run time lost.", "s"),
-        Column("cpu_s", "number", "Lost run time multiplied by the CPU request.", "CPU-seconds"),
-        Column("gpu_s", "number", "Lost run time multiplied by the GPU request.", "GPU-seconds"),
-    ),
-)
-
-TABLES = (FAULTS, LOSSES)
 TERMS = {"control_plane_down": "control-plane downtime"}
 METRICS = (control_plane_down,)
 

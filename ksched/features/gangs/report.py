@@ -17,7 +17,6 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.data.columns import POLICY, TIME, WORKLOAD, Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
@@ -97,46 +96,6 @@ METRICS = (
     groups_never_complete,
 )
 
-
-GROUPS = Table(
-    "groups",
-    "One row per gang (`gang_min`) in a timed replay. Replacement pods are excluded.",
-    (
-        Column("workload", "text", "As in `pods`."),
-        Column("gang_min", "integer", "Minimum number of pods that must start together.", "pods"),
-        Column("pods", "integer", "Number of pods.", "pods"),
-        time_column("t_create_us", "When its first pod was created."),
-        time_column("t_first_node_us", "When its first pod was bound to a node; null: never."),
-        time_column("t_complete_us", "When `gang_min` of its pods were bound; null: never."),
-        time_column("t_first_start_us", "When its first pod ran; null: never."),
-        time_column("t_start_us", "When `gang_min` of its pods ran; null: never."),
-        Column("attempts", "integer", "Maximum number of scheduling attempts among its pods."),
-        Column("held_in_vain", "integer", "Number of cancelled reservations.", "pods"),
-        Column("held_in_vain_us", "integer", "Duration of cancelled reservations, summed over pods.", TIME),
-        Column(
-            "idle_us",
-            "integer",
-            "Time that its pods held nodes, reserved or bound, while the gang was incomplete; summed over pods.",
-            TIME,
-        ),
-    ),
-)
-
-TABLES = (GROUPS,)
-REPORT_TABLES = (
-    Table(
-        "group_timelines",
-        "One row per phase of the longest-waiting gangs in the first seed.",
-        (
-            WORKLOAD,
-            POLICY,
-            Column("group", "text", "Its `workload` in `groups`."),
-            Column("phase", "text", "The phase."),
-            Column("begin_s", "number", "When it begins.", "s of virtual time"),
-            Column("end_s", "number", "When it ends.", "s of virtual time"),
-        ),
-    ),
-)
 
 PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")
 _COLOURS = {"pending": NEUTRAL, "partly bound": "#9c3006", "starting": "#8fd8e3"}

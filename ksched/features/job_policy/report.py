@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.section import Section
@@ -36,23 +35,6 @@ def _count(run: RunTables, action: str) -> float:
 
 
 METRICS = (job_suspensions, job_migrations, job_resizes)
-TABLES = (
-    Table(
-        "job_events",
-        "One row for each decision of a job policy, in timed runs. A waiting job has one row for each reason.",
-        (
-            time_column("t_us", "When it was decided."),
-            Column("job", "text", "As in `jobs`."),
-            Column("pod", "text", "The first pod concerned, which tells apart the replicas of a job that is no gang."),
-            Column(
-                "action", "text", "`wait`, `start`, `suspend`, `migrate` or `resize`; a `start` follows the last two."
-            ),
-            Column("size", "integer", "The job's size afterwards.", "pods"),
-            Column("plugin", "text", "The job policy."),
-            Column("reason", "text", "Why it waits or was suspended; null if none was given."),
-        ),
-    ),
-)
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from ksched.report.analysis.comparison import Comparison
 
 METRICS = ()
-TABLES = ()
 
 
 def section(comparison: Comparison, workload: str) -> None:

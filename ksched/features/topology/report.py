@@ -5,7 +5,6 @@ from __future__ import annotations
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.columns import Column, Table
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.section import Section
@@ -75,17 +74,6 @@ TERMS = {
     "empty_domains": "empty domains",
 }
 METRICS = (domains_spanned, gangs_in_one_domain, empty_domains)
-TABLES = (
-    Table(
-        "node_domains",
-        "One row for each node and each topology level whose label it has. Requires `topology` or a topology policy.",
-        (
-            Column("node", "text", "Name."),
-            Column("level", "text", "The level, as it was named."),
-            Column("domain", "text", "The node's label values from the top level down to this one, joined by `/`."),
-        ),
-    ),
-)
 
 
 def section(comparison: Comparison, workload: str) -> Section:

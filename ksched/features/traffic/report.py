@@ -9,7 +9,6 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
-from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.section import Section
@@ -85,35 +84,13 @@ SUMMARY_METRICS = ("lost_requests", "traffic_between_zones")
 METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
 
 
-TRAFFIC = Table(
-    "traffic",
-    "One row per interval, caller, callee and outcome, with expected values. Requires `traffic`.",
-    (
-        time_column("t_us", "When the interval began."),
-        Column("caller", "text", "The caller; null: clients outside the cluster."),
-        Column("called", "text", "The callee."),
-        Column(
-            "reached",
-            "text",
-            "Location of the responding pod: the caller's `node`, its `zone`, or another zone (`far`); null: the "
-            "requests were lost.",
-        ),
-        Column("tries", "integer", "Number of connection attempts.", "connections"),
-        Column("requests", "number", "Requests with this outcome.", "requests"),
-        Column("latency_us", "integer", "Latency per request.", "us"),
-        Column("bytes", "number", "Bytes sent and received.", "bytes"),
-    ),
-)
-
-TABLES = (TRAFFIC,)
-
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")
 """Panels of the chart of traffic."""
 
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Bin the requests over time."""
-    return over_time(comparison, workload, TRAFFIC.name, CALLS, _calls)
+    return over_time(comparison, workload, "traffic", CALLS, _calls)
 
 
 def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:

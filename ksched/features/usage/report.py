@@ -10,7 +10,6 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
-from ksched.report.data.columns import Column, Table, time_column
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
@@ -45,25 +44,6 @@ def _time_mean(run: RunTables, column: str) -> float:
     return 100 * float(np.average(values, weights=weights)) if weights.any() else math.nan
 
 
-USAGE = Table(
-    "usage",
-    "One row per sample of actual resource usage; `samples` has the requests. Requires `usage`.",
-    (
-        time_column("t_us", "When the sample was taken."),
-        Column("used_cpu", "number", "CPU used since the previous sample.", "share of the cluster's capacity"),
-        Column("used_memory", "number", "Memory used now.", "share of the cluster's capacity"),
-        Column(
-            "overloaded",
-            "number",
-            "Time since the previous sample in which CPU demand exceeded node capacity.",
-            "share of the nodes' time",
-        ),
-        Column("overloaded_nodes", "integer", "Nodes whose CPU demand exceeds their capacity.", "nodes"),
-    ),
-)
-
-
-TABLES = (USAGE,)
 TERMS = {"used": "actual {part} usage", "overloaded_time": "CPU overload time"}
 METRICS = (used, overloaded_time)
 
@@ -73,7 +53,7 @@ USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Bin the usage over time."""
-    return over_time(comparison, workload, USAGE.name, USED, _used)
+    return over_time(comparison, workload, "usage", USED, _used)
 
 
 def _used(rows: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Literal, NamedTuple
 
+from ksched.documents import read_document
+
 ColumnType = Literal["integer", "number", "text", "yes or no", "list"]
-TIME = "us of virtual time"
 
 
 class Column(NamedTuple):
@@ -30,10 +32,17 @@ class Table(NamedTuple):
         return [column.name for column in self.columns]
 
 
-def time_column(name: str, meaning: str) -> Column:
-    """Describe a column of times."""
-    return Column(name, "integer", meaning, TIME)
+def read_tables(folder: Path, group: str) -> list[Table]:
+    """Read a group of tables from the ``tables.yaml`` in ``folder``, if it has one."""
+    path = folder / "tables.yaml"
+    written = read_document(path, "table descriptions").data.get(group, {}) if path.exists() else {}
+    return [
+        Table(name, table["row"], tuple(_column(column, *parts) for column, parts in table["columns"].items()))
+        for name, table in written.items()
+    ]
 
 
-WORKLOAD = Column("workload", "text", "All other axes but the seed, joined.")
-POLICY = Column("policy", "text", "The compared values of the run, joined.")
+def _column(name: str, kind: ColumnType | Literal["time"], meaning: str, unit: str = "") -> Column:
+    if kind == "time":
+        return Column(name, "integer", meaning, "us of virtual time")
+    return Column(name, kind, meaning, unit)

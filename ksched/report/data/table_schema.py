@@ -9,35 +9,26 @@ from __future__ import annotations
 from pathlib import Path
 
 from ksched import features
-from ksched.documents import read_document
-from ksched.report.data.columns import Column, Table, time_column
+from ksched.report.data.columns import Table, read_tables
 from ksched.report.metrics.fragmentation import FRAGMENTATION
 
-_WRITTEN = read_document(Path(__file__).with_name("tables.yaml"), "table descriptions").data
+_HERE = Path(__file__).parent
 
 
-def _tables(group: str) -> list[Table]:
-    return [
-        Table(
-            name,
-            table["row"],
-            tuple(
-                time_column(column, *rest) if kind == "time" else Column(column, kind, *rest)
-                for column, (kind, *rest) in table["columns"].items()
-            ),
-        )
-        for name, table in _WRITTEN[group].items()
-    ]
-
-
-def _of_features(attribute: str) -> list[Table]:
-    return [table for module in features.modules("report") for table in getattr(module, attribute, ())]
+def _of_features(group: str) -> list[Table]:
+    return [table for package in features.modules() for table in read_tables(Path(package.__path__[0]), group)]
 
 
 RECORDED = {
-    table.name: table for table in (*_tables("recorded"), FRAGMENTATION, *_tables("optional"), *_of_features("TABLES"))
+    table.name: table
+    for table in (
+        *read_tables(_HERE, "recorded"),
+        FRAGMENTATION,
+        *read_tables(_HERE, "optional"),
+        *_of_features("recorded"),
+    )
 }
 """The tables of one run. Those from ``fragmentation`` on are optional."""
-RUNS, LISTING, TIMING = _tables("listings")
-REPORT = {table.name: table for table in (*_tables("report"), *_of_features("REPORT_TABLES"))}
+RUNS, LISTING, TIMING = read_tables(_HERE, "listings")
+REPORT = {table.name: table for table in (*read_tables(_HERE, "report"), *_of_features("report"))}
 """The tables of a report, by the name of their file under ``report/tables/``."""

@@ -70,8 +70,6 @@ class Holdings:
             self._add(owner, amounts, -1)
         return owner
 
-    give_back = release  # released name
-
     def _add(self, owner: str, amounts: dict[str, int], sign: int) -> None:
         held = self.of.setdefault(owner, {})
         for resource, amount in amounts.items():

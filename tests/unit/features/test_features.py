@@ -28,10 +28,8 @@ FEATURE = Toy
 """,
     "toy/report.py": """
 from ksched.report import Metric
-from ksched.report.data.columns import Column, Table
 from ksched.report.page.section import Section
 
-TABLES = (Table("toys", "One row per toy.", (Column("size", "integer", "Size."),)),)
 METRICS = (Metric("toy_size", "Toy size", "", "none", lambda run: run.optional("toys")["size"].sum()),)
 
 def section(comparison, workload):

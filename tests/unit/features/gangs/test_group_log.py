@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ksched.features.gangs.report import GROUPS
+from ksched.report.data.table_schema import RECORDED
 from tests.unit.experiments.small import S, make_trace, run_one
 
 GANG = "ksched_plugins.groups.gang_scheduling:GangScheduling"
@@ -18,7 +18,7 @@ def run(folder: Path, policy: dict[str, Any], **cluster: Any) -> dict[str, dict[
     pods = [{"workload_id": gang, "index": i} for i in range(8) for gang in (0, 1)]
     make_trace(folder, [*pods, {"workload_id": 2, "t_submit": 60 * S}], [{"cpu_milli": 1e3}] * 12, gangs=True)
     output = run_one(folder, {"mode": "timestamp"}, policy=policy, cluster=cluster)
-    assert output.tables["groups"].column_names == GROUPS.names
+    assert output.tables["groups"].column_names == RECORDED["groups"].names
     return {row["workload"]: row for row in output.tables["groups"].to_pylist()}
 
 

@@ -1,0 +1,13 @@
+recorded:
+  run_times:
+    row: "One row for each time that a pod ran on a node until it stopped, where the experiment has `run_time`."
+    columns:
+      t_begin_us: [time, "When its first container started."]
+      t_end_us: [time, "When its last container ended or was stopped."]
+      pod: [text, "Namespace and name."]
+      workload: [text, "As in `pods`."]
+      node: [text, "The node it ran on."]
+      run_s: [number, "How long it ran.", s of virtual time]
+      alone_s: [number, "How long the same work would have taken on this node without neighbours, by the speed at its
+        end.", s of virtual time]
+      work_s: [number, "How long the trace or manifest says that this work takes.", s of virtual time]
