@@ -115,6 +115,7 @@ print(made.replicas)
 
 
 def test_kr8s_creates_waits_and_scales(server) -> None:
+    pytest.importorskip("kr8s", reason="needs the extra 'dev'")
     made = json.dumps(deployment("by-kr8s", 1))
     assert server.python(f"DEPLOYMENT = {made!r}{KR8S}") == ["Running", "3"]
 
@@ -149,6 +150,7 @@ DEFINITION = {
 
 
 def test_an_operator_acts_on_its_custom_resource(server, tmp_path) -> None:
+    pytest.importorskip("kopf", reason="needs the extra 'dev'")
     server.kubectl("apply", "-f", "-", stdin=json.dumps(DEFINITION))
     (tmp_path / "operator.py").write_text(OPERATOR)
     command = [

@@ -52,6 +52,6 @@ def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an
     assert same(half_an_hour, tmp_path, "--only", "seed=1") == 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_whole_quickstart_experiment_gives_the_same_tables(tmp_path: Path) -> None:
     assert same(QUICKSTART, tmp_path) == 24

@@ -8,10 +8,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-import nbformat
 import pytest
-from nbclient import NotebookClient
 
+nbclient = pytest.importorskip("nbclient", reason="needs the extra 'dev'")
+nbformat = pytest.importorskip("nbformat")
 pytestmark = pytest.mark.slow
 
 NOTEBOOKS = sorted((Path(__file__).resolve().parents[2] / "docs" / "notebooks").glob("*.ipynb"))
@@ -21,7 +21,9 @@ def execute(path: Path, folder: Path) -> Any:
     """The notebook after it has been run in ``folder``; CellExecutionError names the cell that failed."""
     notebook = nbformat.read(path, as_version=4)
     resources = {"metadata": {"path": str(folder)}}
-    NotebookClient(notebook, timeout=120, record_timing=False, kernel_name="python3", resources=resources).execute()
+    nbclient.NotebookClient(
+        notebook, timeout=120, record_timing=False, kernel_name="python3", resources=resources
+    ).execute()
     return notebook
 
 

@@ -59,6 +59,7 @@ def ksched(capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -
     return call
 
 
+@pytest.mark.slow
 def test_a_plan_can_be_looked_at_without_running(folder: Path, ksched: Ksched) -> None:
     code, text = ksched("run", "experiment.yaml", "--dry-run", "--only", "policy=random")
     assert code == 0
@@ -149,6 +150,7 @@ BAD_FILES = {
 
 
 @pytest.mark.parametrize("case", BAD_FILES, ids=str)
+@pytest.mark.slow
 def test_a_bad_file_is_one_message_and_leaves_nothing(case: str, folder: Path, ksched: Ksched) -> None:
     text, message = BAD_FILES[case]
     (folder / "experiment.yaml").write_text(text)
@@ -264,6 +266,7 @@ WRONG_METRICS = {
 
 
 @pytest.mark.parametrize("case", WRONG_METRICS, ids=str)
+@pytest.mark.slow
 def test_a_wrong_metric_is_said_before_anything_runs(case: str, folder: Path, ksched: Ksched) -> None:
     lines, options, message = WRONG_METRICS[case]
     (folder / "experiment.yaml").write_text("\n".join([GOOD, *lines, ""]))

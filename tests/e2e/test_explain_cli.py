@@ -59,6 +59,7 @@ def explain(cli: Cli, *words: str, name: str = "db", file: str = "cluster.yaml")
     return cli("explain", "-f", file, "--pod", name, *words)
 
 
+@pytest.mark.slow
 def test_the_chosen_node_and_the_rejected_one_are_shown_with_all_scores(cli: Cli) -> None:
     said = explain(cli)
     assert (said.code, said.err) == (0, "")
@@ -101,6 +102,7 @@ def test_every_node_is_feasible_or_has_a_reason(cli: Cli, tmp_path: Path) -> Non
     assert {row["node"] for row in said["rejections"]} == {"node-b", "node-c"}
 
 
+@pytest.mark.slow
 def test_only_named_nodes_are_shown(cli: Cli) -> None:
     said = explain(cli, "--node", "node-a")
     assert "untolerated" not in said.out
@@ -108,6 +110,7 @@ def test_only_named_nodes_are_shown(cli: Cli) -> None:
     assert explain(cli, "--node", "node-x").complains("no node 'node-x'", "did you mean 'node-")
 
 
+@pytest.mark.slow
 def test_a_large_cluster_is_summarised_and_fits_the_terminal(cli: Cli, tmp_path: Path) -> None:
     node = NODES.partition("---")[0]
     many = "---".join(node.replace("node-a", f"node-{i:03}") for i in range(150))
@@ -164,11 +167,13 @@ def test_a_bad_manifest_is_one_message(what: str, cli: Cli, tmp_path: Path) -> N
     assert said.complains(*complaint), said
 
 
+@pytest.mark.slow
 def test_a_pod_that_is_not_there_is_one_message_with_the_nearest_name(cli: Cli) -> None:
     assert explain(cli, name="dbb").complains("no pod 'default/dbb'", "did you mean 'default/db'?")
     assert explain(cli, name="elsewhere/thing").complains("pods there: default/big, default/db, default/web")
 
 
+@pytest.mark.slow
 def test_a_cluster_comes_from_standard_input(cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with (tmp_path / "cluster.yaml").open() as file:
         monkeypatch.setattr("sys.stdin", file)

@@ -152,6 +152,7 @@ def test_a_scenario_refuses_a_command(tmp_path):
     assert "runs only in an experiment" in str(result.exception)
 
 
+@pytest.mark.slow
 def test_editing_the_program_changes_the_run(tmp_path):
     (tmp_path / "e.yaml").write_text(json.dumps({"name": "e", "policy": script(), "trace": {"generate": {"pods": 5}}}))
 

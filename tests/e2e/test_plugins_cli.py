@@ -101,6 +101,7 @@ def test_a_file_without_a_usable_class_is_one_message(
     assert said.complains(*complaint), said
 
 
+@pytest.mark.slow
 def test_unknown_names_come_with_the_nearest(cli: Cli) -> None:
     assert cli("plugins", "check", "BestFitt").complains("unknown", "'BestFitt'", "'BestFit'")
     assert cli("plugins", "check", "nope.py:Policy").complains("plugin file 'nope.py' does not exist", "looked for /")

@@ -141,6 +141,7 @@ def test_init_never_overwrites(cli: Cli, tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "full").iterdir()] == ["notes.txt"]
 
 
+@pytest.mark.slow
 def test_a_command_or_option_that_does_not_exist_is_exit_code_two(cli: Cli) -> None:
     for words in (("explian",), ("explain", "--profil", "x"), ("profile", "shwo")):
         said = cli(*words)

@@ -78,6 +78,7 @@ def test_filters_go_by_axis_and_by_status(wide):
     assert wide("results", "two", "--status", "stale").out.strip().endswith("no runs")
 
 
+@pytest.mark.slow
 def test_the_same_as_a_data_frame(made):
     frame = ksched.results(made / "two")
     assert list(frame["status"]) == ["failed", "done", "done"]
@@ -102,6 +103,7 @@ def test_several_directories_are_joined_on_the_axes_they_share(wide, made):
     assert shown.count("one:") == shown.count("two:") == shown.count("scheduled_pods") == 2
 
 
+@pytest.mark.slow
 def test_a_difference_between_two_runs_is_named(wide):
     seed = wide("results", "diff", "one/policy=random,seed=1", "one/policy=random,seed=2")
     assert seed.out.split() == ["seed", "1", "|", "2"]
@@ -134,11 +136,13 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize("case", MISTAKES, ids=str)
+@pytest.mark.slow
 def test_a_mistake_is_one_message(case, wide):
     words, message = MISTAKES[case]
     assert wide(*words).complains(message)
 
 
+@pytest.mark.slow
 def test_results_of_an_older_schema_are_one_message(wide, made):
     plan = made / "one" / "plan.json"
     text = plan.read_text()

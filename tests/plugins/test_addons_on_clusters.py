@@ -209,6 +209,7 @@ def owned(name, owner, namespace="default"):
     return found
 
 
+@pytest.mark.slow
 def test_a_replayed_export_keeps_its_queues(tmp_path):
     first, second, deployment = job("a"), job("b"), service("Deployment", 3)
     elsewhere = pod("elsewhere", {QUEUE: "q"})

@@ -132,6 +132,7 @@ def test_backfill_keeps_no_capacity_for_a_gang_without_quota(with_gangs):
     assert scenario.submit("small") == {"small0"}
 
 
+@pytest.mark.slow
 def test_backfill_stops_keeping_capacity_for_a_gang_larger_than_any_rack(tmp_path):
     make_trace(tmp_path, gang(0, 4) + gang(1, 2, t_submit=S), RACKS, gangs=True)
     chosen = policy("GangScheduling", "Backfill", TopologyPlacementGenerator={"topologyKey": "rack"})
@@ -195,6 +196,7 @@ def test_deleting_a_pending_pod_frees_its_quota(tmp_path):
 
 @pytest.mark.parametrize("scaler", ["cluster-autoscaler", "karpenter"])
 @pytest.mark.parametrize("plugin", ["Coscheduling", "GangScheduling"])
+@pytest.mark.slow
 def test_an_autoscaler_adds_nodes_for_a_gang(tmp_path, scaler, plugin):
     make_trace(tmp_path, gang(0, 3), gangs=True)
     scaling = {"groups": {"g": {"like": "n0", "max": 5, "start_up": "20s"}}, "scaler": {"kind": scaler}}
@@ -223,6 +225,7 @@ def test_a_pod_group_preempts_one_whole_gang_if_it_has_to(tmp_path, order, key, 
 
 
 @pytest.mark.parametrize("key", ["rack", "zone", "ksched.dev/rack"])
+@pytest.mark.slow
 def test_the_topology_key_is_a_column_or_a_label(tmp_path, key):
     make_trace(tmp_path, gang(0, 2) + gang(1, 2), RACKS, gangs=True)
     chosen = policy("GangScheduling", TopologyPlacementGenerator={"topologyKey": key})

@@ -35,6 +35,7 @@ def command(*words: object) -> str:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.slow
 def test_resimulation_and_tables_agree(version: str, tmp_path: Path) -> None:
     run = first_run(HERE / version / "results")
     alone = first_run(shutil.copytree(HERE / version / "results", tmp_path / "results"))
@@ -69,6 +70,7 @@ def test_commands_report_what_was_recorded(version: str, with_inputs: bool, tmp_
     assert totals[recorded["node"]] == recorded["score"]
 
 
+@pytest.mark.slow
 def test_resubmitted_pods_are_told_apart(tmp_path: Path) -> None:
     results = shutil.copytree(HERE / "4043fc3" / "results", tmp_path / "results")
     run = find_run(results, axes={"policy": "default", "expand": "pods"}).folder

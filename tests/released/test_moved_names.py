@@ -151,6 +151,7 @@ def test_axes_keep_the_names_of_newer_columns(results_by_job: Path) -> None:
     assert {"job", "replica"} <= set(pq.read_schema(results_by_job / "tables" / "runs.parquet").names)
 
 
+@pytest.mark.slow
 def test_first_divergence(results_by_job: Path) -> None:
     from ksched.inspection.divergence import first_divergence
     from ksched.inspection.reopen import find_run

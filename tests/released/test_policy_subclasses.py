@@ -183,6 +183,7 @@ class SeesQueue:
         pass
 
 
+@pytest.mark.slow
 def test_waiting_jobs_are_in_the_queue_that_plugins_see(tmp_path):
     SeesQueue.seen.clear()
     replay(tmp_path, {"filter": ["Fifo", ref(SeesQueue)]})

@@ -27,6 +27,7 @@ def test_nothing_etcd_promises_is_broken(first: int) -> None:
     assert broken == {}
 
 
+@pytest.mark.slow
 def test_a_seed_gives_the_same_history_every_time() -> None:
     assert run(3).digest == run(3).digest != run(4).digest
 
@@ -65,6 +66,7 @@ def test_a_mistake_is_noticed(mutation: Mutation) -> None:
     assert caught.check != "schedule"
 
 
+@pytest.mark.slow
 def test_every_scenario_finds_a_mistake_that_no_other_finds() -> None:
     found = [hunt(mutation, range(0)).by for mutation in MUTATIONS if mutation.mistake in NEED_A_SCENARIO]
     assert sorted(map(str, found)) == sorted(scenario.claim for scenario in SCENARIOS)

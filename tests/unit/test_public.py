@@ -20,6 +20,7 @@ def test_an_unknown_name_is_an_attribute_error() -> None:
         _ = ksched.nonsense
 
 
+@pytest.mark.slow
 def test_importing_ksched_imports_no_heavy_library() -> None:
     code = "import sys, ksched; print(*[m for m in ('numpy', 'pandas', 'altair', 'scipy') if m in sys.modules])"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split() == []

@@ -99,6 +99,7 @@ def drawn(seed, number=60, factor=1):
     return [Job(submit, chance.choice(sizes), run, factor * run) for submit, run in zip(submits, runs, strict=True)]
 
 
+@pytest.mark.slow
 def test_a_short_job_passes_one_that_waits_and_a_long_one_does_not(tmp_path):
     """The first runs on 6 of 10 processors until 100; the second needs 8. Two more want the 4 that are free."""
     sizes = [(6, 100), (8, 50), (4, 98), (4, 97), (3, 100)]
@@ -119,6 +120,7 @@ def test_conservative_backfilling_starts_each_job_at_its_earliest_time(tmp_path)
     assert simulated(tmp_path, jobs, None, 1) == conservative(jobs)
 
 
+@pytest.mark.slow
 def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
     jobs = drawn(5, number=25)
     assert simulated(tmp_path, jobs, 1, 1, nodes=PROCESSORS, gangs=True) == easy(jobs)

@@ -26,6 +26,7 @@ def gang(workload: int, size: int, **pod: Any) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("expand", ["workloads", "pods"])
+@pytest.mark.slow
 def test_a_gang_starts_when_there_is_room_for_all_of_it(tmp_path, expand):
     busy = [{"workload_id": i, "run_us": 1000 * S} for i in range(12)]
     make_trace(tmp_path, [*busy, *gang(12, 8, t_submit=10 * S, run_us=100 * S)], [{"cpu_milli": 8e3}] * 2, gangs=True)
@@ -36,6 +37,7 @@ def test_a_gang_starts_when_there_is_room_for_all_of_it(tmp_path, expand):
 
 @pytest.mark.parametrize("kubernetes", ["1.30", "1.36"])
 @pytest.mark.parametrize("expand", ["workloads", "pods"])
+@pytest.mark.slow
 def test_two_gangs_that_do_not_fit_together_run_one_after_the_other(tmp_path, expand, kubernetes):
     both = [pod for pair in zip(gang(0, 8), gang(1, 8), strict=True) for pod in pair]
     make_trace(tmp_path, both, [{"cpu_milli": 1e3}] * 12, gangs=True)
@@ -85,6 +87,7 @@ def test_pods_beyond_the_least_follow_when_they_fit():
     assert placed.count("n0") == 4
 
 
+@pytest.mark.slow
 def test_a_gang_waits_for_its_last_pod_and_holds_nothing_meanwhile(tmp_path):
     make_trace(tmp_path, [*gang(0, 2), {"workload_id": 0, "index": 2, "t_submit": 30 * S}, {"workload_id": 1}],
                [{"cpu_milli": 3e3}], gangs=True)  # fmt: skip
@@ -95,6 +98,7 @@ def test_a_gang_waits_for_its_last_pod_and_holds_nothing_meanwhile(tmp_path):
     ("policy", "whole", "warned"),
     [({"disable": ["Coscheduling"]}, False, True), ({"filter": ["Coscheduling"]}, True, False)],
 )
+@pytest.mark.slow
 def test_a_policy_may_say_itself_what_becomes_of_gangs(tmp_path, policy, whole, warned):
     make_trace(tmp_path, gang(0, 2) + gang(1, 2), [{"cpu_milli": 3e3}], gangs=True)
     output = run_one(tmp_path, {"mode": "timestamp"}, policy=policy)

@@ -198,6 +198,7 @@ def test_of_pods_that_are_alike_only_the_first_without_a_node_is_looked_at(monke
     assert len(looked) < 2 * 9
 
 
+@pytest.mark.slow
 def test_decisions_of_a_group_take_time_for_each_pod() -> None:
     made = cluster(scheduler={"decision": "1s"})
     made.apply([gang_of("pg", 3), *members("p1", "p2", "p3")])

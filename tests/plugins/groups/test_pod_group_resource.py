@@ -121,6 +121,7 @@ def test_a_gang_that_failed_backs_off():
     assert bound(cluster) == 3
 
 
+@pytest.mark.slow
 def test_gangs_that_never_fit_do_not_wake_each_other():
     cluster = one_short()
     cluster.apply([group("b", 3), *members("b", 3, host_ports=[80])])

@@ -34,6 +34,7 @@ def reports(folder, pods, *, expand="pods", policy="Reporter", **keys):
 
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_a_job_appears_when_its_last_pod_completes(tmp_path, expand, full_model):
     """A gang of 60 and 100 s is suspended for a job of 10 s."""
     gang = [{"workload_id": 0, "index": index, "t_submit": S, "run_us": run * S} for index, run in enumerate((60, 100))]
@@ -44,6 +45,7 @@ def test_a_job_appears_when_its_last_pod_completes(tmp_path, expand, full_model)
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_jobs_that_are_deleted_or_still_running_do_not_appear(tmp_path, expand):
     """The job of 10 s gets the node of the one that is deleted at 50 s."""
     pods = [{}, {"run_us": None, "t_end": 50 * S}, {"run_us": 5000 * S}]

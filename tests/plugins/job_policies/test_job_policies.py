@@ -57,6 +57,7 @@ def test_a_suspended_job_keeps_its_work_and_pays_the_overheads(tmp_path, expand)
     assert columns(output, "jobs", "wait_s", "useful_cpu_s", "wasted_cpu_s") == [(3, 100, 6), (0, 2, 1)]
 
 
+@pytest.mark.slow
 def test_the_remaining_time_includes_overheads_but_not_as_progress(tmp_path):
     """At 105 s the first job has 5 s of its restart and 80 s of work left, so the one of 20 s preempts it."""
     jobs = [(0, 100, 1), (20, 10, 1), (105, 20, 1)]

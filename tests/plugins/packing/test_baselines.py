@@ -41,6 +41,7 @@ def test_unicep_puts_jobs_of_at_most_one_core_first():
         ("F1", [0, 1100, 1200, 1245]),
     ],
 )
+@pytest.mark.slow
 def test_the_order_of_three_jobs_that_run_one_at_a_time(tmp_path, policy, starts):
     write_jobs(tmp_path, [(0, 1100, 8), (1000, 100, 5), (1010, 45, 8), (1048, 25, 6)], [8])
     output = run_one(tmp_path, REPLAY, policy={"plugins": [policy]})
@@ -55,6 +56,7 @@ def test_alpha_evolve_scores_the_shares_of_the_free_resources():
     assert ask(AlphaEvolve(), make_pod(cpu=1, memory=0), nodes, placed).raw == {"even": -1 / 4, "odd": -1 / 8}
 
 
+@pytest.mark.slow
 def test_aligned_end_times_joins_the_node_that_it_delays_least(tmp_path):
     """The first jobs end at 100, 500 and 1000 s on a node each, and one node stays empty."""
     jobs = [(0, 100, 5), (0, 500, 5), (0, 1000, 5), (50, 60, 1), (50, 40, 1), (50, 451, 1), (50, 2000, 1)]
@@ -94,6 +96,7 @@ class Undefined(NearlyEqual):
         return np.where(nodes.allocatable("cpu") == 9000, np.nan, np.inf)
 
 
+@pytest.mark.slow
 def test_a_score_of_nan_is_reported_with_its_node(tmp_path):
     write_jobs(tmp_path, [(0, 100, 2)], [4, 9])
     with pytest.raises(PluginError, match="score of node n1 is nan"):

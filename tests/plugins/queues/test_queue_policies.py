@@ -54,6 +54,7 @@ BOOK = [job(0, 8), job(1, 4), job(2, 9), job(3, 5)]
         (REMAINING, [17, 5, 26, 10]),
     ],
 )
+@pytest.mark.slow
 def test_one_server_serves_jobs_as_in_the_textbook(tmp_path, policy, expected):
     assert ends(tmp_path, policy, BOOK) == expected
 
@@ -62,27 +63,32 @@ def test_one_server_serves_jobs_as_in_the_textbook(tmp_path, policy, expected):
     ("args", "expected"),
     [({"thresholds": [4 * UNIT * 8]}, [12, 6]), ({"preempt": False}, [10, 12])],  # a job has eight cores
 )
+@pytest.mark.slow
 def test_a_job_has_to_make_room_once_it_has_had_its_share(tmp_path, args, expected):
     assert ends(tmp_path, ATTAINED, [job(0, 10), job(3, 2)], args=args) == expected
 
 
+@pytest.mark.slow
 def test_a_job_of_kubernetes_survives_being_stopped_many_times(tmp_path):
     jobs = [job(0, 20), *(job(1 + 2 * i, 1) for i in range(8))]
     assert ends(tmp_path, REMAINING, jobs, expand="workloads")[0] == 28
 
 
 @pytest.mark.parametrize(("blocking", "expected"), [(False, [10, 15, 5]), (True, [10, 15, 18])])
+@pytest.mark.slow
 def test_a_small_job_overtakes_a_large_one_unless_that_blocks_the_line(tmp_path, blocking, expected):
     jobs = [job(0, 10, cpu_milli=4e3), job(1, 5), job(2, 3, cpu_milli=4e3)]
     assert ends(tmp_path, FIFO, jobs, args={"headOfLine": blocking}) == expected
 
 
+@pytest.mark.slow
 def test_a_gang_makes_room_and_comes_back_as_a_whole(tmp_path):
     gang = [job(0, 10, workload_id=0, index=i) for i in range(2)]
     jobs = [*gang, job(3, 2, workload_id=1), job(3.5, 20, workload_id=2)]
     assert ends(tmp_path, REMAINING, jobs, [{"cpu_milli": 8e3}] * 2, gangs=True) == [12, 5, 30.5]
 
 
+@pytest.mark.slow
 def test_a_gang_has_room_made_for_all_of_it(tmp_path):
     gang = [job(3, 2, workload_id=9, index=i) for i in range(3)]
     jobs = [job(0, 10, workload_id=0), job(0, 11, workload_id=1), job(0, 12, workload_id=2), *gang]

@@ -270,6 +270,7 @@ def test_pods_that_ran_before_the_scheduler_started_hold_quota():
     cluster.until("c is Running", "2m")
 
 
+@pytest.mark.slow
 def test_a_pod_whose_owner_cannot_be_read_starts_with_a_warning():
     orphan = pod("a", {})
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "gone", "uid": "1", "controller": True}

@@ -240,6 +240,7 @@ FRAGMENTED = [(0, 100, 1), (0, 200, 1), (1, 10, 2)]
 
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize(("kind", "expected"), [("required", (100, 110)), ("preferred", (1, 21))])
+@pytest.mark.slow
 def test_a_required_rack_costs_wait_and_a_preferred_one_speed(tmp_path, kind, expected, full_model):
     keys = {"run_time": {"span": {"rack": 0.5}}, "cluster": {"full_model": full_model}}
     assert starts(tmp_path, FRAGMENTED, policy(**{kind: "rack"}) | BY_ROW, **keys)[2] == expected
@@ -250,12 +251,14 @@ def test_a_missing_level_names_the_column_for_labels(tmp_path):
         starts(tmp_path, FRAGMENTED, policy(levels=["row", "rack"]))
 
 
+@pytest.mark.slow
 def test_preemption_frees_one_rack(tmp_path):
     """The victim resumes at once in the other rack."""
     chosen = policy("ShortestRemainingTime", required="rack") | BY_ROW
     assert starts(tmp_path, FRAGMENTED, chosen, job_overheads={"suspend": "0s"}) == [(0, 100), (0, 200), (1, 11)]
 
 
+@pytest.mark.slow
 def test_backfilling_keeps_the_reserved_rack(tmp_path):
     chosen = policy("Backfill", required="rack") | BY_ROW
     found = starts(tmp_path, [*FRAGMENTED, (2, 500, 1), (3, 500, 1)], chosen)

@@ -143,6 +143,7 @@ def test_differences_are_laid_at_a_plugins_door(lines: list[dict[str, Any]]) -> 
     assert values - agreeing == 1
 
 
+@pytest.mark.slow
 def test_the_recorded_cases_agree_and_results_have_the_form_of_expect(lines: list[dict[str, Any]]) -> None:
     for line in lines:
         result = check_case(line, RECORDED)

@@ -562,6 +562,7 @@ class NeverForgets(Scores):
         (NeverForgets, "write def unreserve(self, cycle, pod, node_name)"),
     ],
 )
+@pytest.mark.slow
 def test_what_is_most_often_a_mistake_is_warned_of(plugin: type, words: str) -> None:
     (warning,) = plugin_warnings(plugin_checks(plugin))
     assert words in warning

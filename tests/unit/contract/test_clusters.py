@@ -19,6 +19,7 @@ def test_the_same_seed_makes_the_same_cluster_and_another_seed_another_one() -> 
     assert states[0] == states[1] != states[2]
 
 
+@pytest.mark.slow
 def test_usable_clusters_have_no_overcommitted_and_no_empty_node() -> None:
     for seed in range(30):
         table = made(seed, odd=False).usable().table()

@@ -38,6 +38,7 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_the_content_counts_and_not_the_path(folder: Path) -> None:
     run = planned(folder, "a.npz")
     assert planned(folder, "moved/b.npz").run_id == run.run_id

@@ -90,6 +90,7 @@ def test_names_and_places_are_no_part_of_a_run(folder, tmp_path_factory):
     assert [run.spec.run_id for run in before.runs] == [run.spec.run_id for run in after.runs]
 
 
+@pytest.mark.slow
 def test_spelling_out_a_default_is_the_same_run_and_changing_it_is_not(folder):
     (implicit,) = plan(folder).runs
     (explicit,) = plan(

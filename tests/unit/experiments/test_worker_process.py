@@ -14,6 +14,7 @@ def python(code: str) -> str:
     return subprocess.run([sys.executable, "-c", START + code], check=True, capture_output=True, text=True).stdout
 
 
+@pytest.mark.slow
 def test_arrow_tables_need_no_pandas():
     code = "pa.table({'a': [1, None], 'b': ['x', 'y']}).column('a').to_numpy()\nprint('pandas' in sys.modules)"
     assert python(code) == "False\n"
@@ -29,5 +30,6 @@ def test_pandas_can_still_be_imported():
     assert python(code) == "True {'a': [1.0, None]}\n"
 
 
+@pytest.mark.slow
 def test_arrow_takes_its_memory_from_the_system():
     assert python("print(pa.default_memory_pool().backend_name)") == "system\n"

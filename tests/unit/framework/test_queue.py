@@ -291,6 +291,7 @@ def test_the_time_in_the_pool_counts_from_the_last_attempt() -> None:
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "fail", "park", "event", "wait"]), st.integers(0, 40)), max_size=40))
 @settings(max_examples=60, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_a_wakeup_is_neither_missed_nor_vain(steps: list[tuple[str, int]]) -> None:
     q = queue()
     now = 0

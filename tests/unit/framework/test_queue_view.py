@@ -208,6 +208,7 @@ def test_node_local_plugins_are_refused():
             getattr(NodeLocalCycle("Mine"), name)
 
 
+@pytest.mark.slow
 def test_explanations_and_what_ifs_see_the_queue_and_change_nothing(tmp_path):
     class Longest:
         name = "Longest"

@@ -131,6 +131,7 @@ def test_a_pod_whose_node_cannot_run_it_waits_and_the_run_still_ends(trace: Path
     assert invalid >= len(BUSY) - 1
 
 
+@pytest.mark.slow
 def test_slots_are_all_nodes_or_the_best_by_the_policys_scores(trace: Path) -> None:
     env = ksched.gym.make(trace)
     state, _ = env.reset(seed=1)

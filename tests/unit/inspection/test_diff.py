@@ -61,6 +61,7 @@ def test_a_run_does_not_differ_from_itself(results: Path) -> None:
     assert {name for name, n in found.counts.items() if n} == {"pods"}
 
 
+@pytest.mark.slow
 def test_axes_named_for_neither_agree(results: Path) -> None:
     found = diff({"policy": "default", "seed": 2}, {"policy": "free", "seed": 2}, results=results, count=0)
     assert found.a.axes["seed"] == found.b.axes["seed"] == "2"
@@ -87,6 +88,7 @@ def test_pods_scheduled_under_one_policy_only_are_told_apart(tmp_path: Path) -> 
     assert (large["node_a"], large["outcome_b"]) == ("n1", "unschedulable")
 
 
+@pytest.mark.slow
 def test_runs_of_different_traces_are_not_compared(results: Path, tmp_path: Path) -> None:
     make_trace(tmp_path, [{}])
     run_experiment(experiment_file(tmp_path), tmp_path / "out", jobs=1, progress=False)

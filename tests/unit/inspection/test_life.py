@@ -66,6 +66,7 @@ def test_a_pod_is_followed_through_every_component(results: Path) -> None:
     assert lines[1] == " 2 s  api-server  created"
 
 
+@pytest.mark.slow
 def test_a_pod_that_never_fits_is_followed_to_the_end_of_the_run(results: Path) -> None:
     table = ksched.life(results, "default/w2", seed=1).table
     attempts = table[table["component"] == "scheduler"]

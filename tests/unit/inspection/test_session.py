@@ -140,6 +140,7 @@ def test_nodes_and_pending_show_the_state_of_the_moment(results: Path) -> None:
 # -- what-if ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_weights_arguments_and_plugins_are_tried_on_the_forked_state(results: Path) -> None:
     session = open_run(results, policy="free", seed=1).run_to(decision=4)
     own = session.explain()

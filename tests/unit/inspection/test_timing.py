@@ -28,6 +28,7 @@ def test_measuring_changes_no_result(tmp_path: Path) -> None:
     assert all((plain / file).read_bytes() == (timed / file).read_bytes() for file in files)
 
 
+@pytest.mark.slow
 def test_time_calls_and_reuse_are_told_per_plugin_and_point(tmp_path: Path) -> None:
     times = timing(run(tmp_path, "out", profile_plugins=True))
     assert set(times["policy"]) == {"free"}
@@ -47,6 +48,7 @@ def test_time_calls_and_reuse_are_told_per_plugin_and_point(tmp_path: Path) -> N
     assert summed["seconds"].sum() == pytest.approx(times["seconds"].sum())
 
 
+@pytest.mark.slow
 def test_results_that_were_not_timed_say_how_to_get_there(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="--profile-plugins"):
         timing(run(tmp_path, "out"))

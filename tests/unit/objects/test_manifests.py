@@ -509,6 +509,7 @@ def test_any_data_survives_writing_and_reading(untyped, annotations):
 
 @settings(max_examples=100)
 @given(st.text(alphabet="kind: Podmetas\n-[]{}&*!|>'\"#%@`,?<1.0~", max_size=60))
+@pytest.mark.slow
 def test_any_text_is_read_or_refused_with_an_input_error(text):
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", UnknownFieldWarning)

@@ -85,6 +85,7 @@ def test_a_picture_can_measure_another_resource(record):
     assert "16Gi memory</text>" in draw([record], "memory")
 
 
+@pytest.mark.slow
 def test_the_command_prints_where_pods_were_and_names_the_picture(file, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     done = CliRunner().invoke(app, ["play", str(file)], catch_exceptions=False)
@@ -183,6 +184,7 @@ def test_a_quota_applies_to_the_next_manifest(before, tmp_path):
 
 
 @pytest.mark.parametrize("as_manifest", [False, True])
+@pytest.mark.slow
 def test_with_latencies_the_first_pod_finds_its_nodes_ready(tmp_path, as_manifest):
     header = {"for": "1m", "cluster": {"preset": "realistic"}} | ({} if as_manifest else {"nodes": 2})
     nodes = [make_node("n0").to_dict()] * as_manifest

@@ -76,6 +76,7 @@ def test_requests_are_counted_and_drawn(record):
     assert svg.count('class="lost"') == sum(request.pod is None for request in record.requests)
 
 
+@pytest.mark.slow
 def test_names_that_nobody_has_are_warned_of(tmp_path):
     path = tmp_path / "names.yaml"
     path.write_text(

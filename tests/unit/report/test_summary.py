@@ -64,6 +64,7 @@ def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict)
     assert terms.clause(row).startswith(size) and change(row) == cell
 
 
+@pytest.mark.slow
 def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metric() -> None:
     names = ("scheduled_pods", "pending_p99", "pending_mean", "makespan", "failed_pods")
     values = {
@@ -210,6 +211,7 @@ def test_many_workloads_are_counted_and_what_is_not_sure_is_called_so() -> None:
     assert one.text == Mentions("wait", "better", "2", "worse", "1", "not significant", "1 of 4", "median")
 
 
+@pytest.mark.slow
 def test_ranks_name_all_who_lead() -> None:
     def workload(i: int) -> dict:
         ahead, behind = around(40), around(45)

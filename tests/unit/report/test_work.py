@@ -46,6 +46,7 @@ TIMED = {
 
 
 @pytest.mark.parametrize(("a", "b", "expected"), TIMED.values(), ids=TIMED)
+@pytest.mark.slow
 def test_less_work_in_timed_replays(a, b, expected):
     assert behind(a, b) == expected
 

@@ -55,6 +55,7 @@ def test_errors_are_as_large_as_the_options_say() -> None:
     assert abs((abs(off) < 1).mean() - 0.683) < 0.05
 
 
+@pytest.mark.slow
 def test_an_error_follows_from_seed_and_workload_alone() -> None:
     half = trace([{}], [{"workload_id": i, "run_us": 100 * S} for i in range(0, 700, 2)],
                  [{"workload_id": i} for i in range(0, 700, 2)])  # fmt: skip

@@ -67,6 +67,7 @@ def test_what_only_plans_runs_or_reads_results_is_no_part_of_a_run(room: str) ->
         ("cluster/kubelet/kubelet.py", True),
     ],
 )
+@pytest.mark.slow
 def test_an_edit_makes_another_run_where_the_run_executes_it(edited: str, changes: bool) -> None:
     def read(path: Path) -> bytes | None:
         source = read_source(path)

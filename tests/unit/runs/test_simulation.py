@@ -127,6 +127,7 @@ def but_for_times(output: RunOutput) -> dict[str, dict[str, list[Any]]]:
 
 
 @pytest.mark.parametrize("batch", [2, 3, 100])
+@pytest.mark.slow
 def test_pods_created_in_batches_meet_the_same_fate_as_one_by_one(tmp_path, monkeypatch, batch):
     monkeypatch.setattr(modes, "SAMPLES", 3)
     make_trace(tmp_path, [{"cpu_milli": 30.0 * (1 + i % 7)} for i in range(40)], [{"count": 3}])
@@ -140,6 +141,7 @@ def test_pods_created_in_batches_meet_the_same_fate_as_one_by_one(tmp_path, monk
     assert max(map(created.count, created)) == min(batch, len(created) // 3)
 
 
+@pytest.mark.slow
 def test_a_pod_of_a_batch_has_arrived_when_the_scheduler_tries_it(tmp_path, monkeypatch):
     monkeypatch.setattr(modes, "SAMPLES", 1)
     small, large = {"cpu_milli": 100.0, "priority": 0}, {"cpu_milli": 400.0, "priority": 9}
@@ -156,6 +158,7 @@ def test_a_pod_of_a_batch_has_arrived_when_the_scheduler_tries_it(tmp_path, monk
     assert columns(output, "fragmentation", "arrived_pods", "arrived_gpu_milli") == [(0, 0), (1, 500), (2, 500)]
 
 
+@pytest.mark.slow
 def test_a_snapshot_counts_pods_as_they_are_tried_and_sees_them_bound(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 400.0}] * 3)
     output = run_one(tmp_path, {"mode": "snapshot"})
@@ -164,6 +167,7 @@ def test_a_snapshot_counts_pods_as_they_are_tried_and_sees_them_bound(tmp_path):
     assert [share for (share,) in columns(output, "samples", "arrived_cpu")] == pytest.approx([0, 0.4, 0.8, 1.2])
 
 
+@pytest.mark.slow
 def test_a_snapshot_tries_everything_once(tmp_path):
     make_trace(tmp_path, [{"t_submit": i * S} for i in range(3)], [{"count": 2}])
     output = run_one(tmp_path, {"mode": "snapshot"})
@@ -171,6 +175,7 @@ def test_a_snapshot_tries_everything_once(tmp_path):
     assert output.t_end_us == 0
 
 
+@pytest.mark.slow
 def test_decisions_keep_the_best_nodes_with_weighted_scores(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 500.0}], [{"memory_b": 2 * GIB}, {"memory_b": 4 * GIB}])
     output = run_one(tmp_path, {"mode": "snapshot"}, policy={"score": {"FreeMemory": 1, "NodeResourcesFit": 2}})
@@ -181,6 +186,7 @@ def test_decisions_keep_the_best_nodes_with_weighted_scores(tmp_path):
     assert (node, score, tied) == ("n1", 224, 1)
 
 
+@pytest.mark.slow
 def test_nodes_say_what_was_requested_on_them_at_the_end(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 250.0}], [{"zone": "z1"}])
     output = run_one(tmp_path, {"mode": "snapshot"})
@@ -188,6 +194,7 @@ def test_nodes_say_what_was_requested_on_them_at_the_end(tmp_path):
     assert columns(output, "nodes", *names) == [("n0", 0, 1000, "z1", 250, GIB, 1)]
 
 
+@pytest.mark.slow
 def test_gpu_pods_hold_devices(tmp_path):
     gpu = {"gpu_count": 1, "gpu_milli": 600}
     make_trace(tmp_path, [gpu | {"cpu_milli": 1.0}] * 3, [{"gpu_count": 2, "gpu_model": "T4"}])
@@ -200,6 +207,7 @@ def test_gpu_pods_hold_devices(tmp_path):
     assert output.tables["samples"].to_pylist()[-1]["allocated_gpu"] == pytest.approx(0.6)
 
 
+@pytest.mark.slow
 def test_a_trace_that_changed_after_planning_is_refused(tmp_path):
     make_trace(tmp_path, [{}])
     (spec,) = make_plan(load_experiment(experiment_file(tmp_path))).selected
@@ -250,6 +258,7 @@ POD_MODES = pytest.mark.parametrize("expand", ["workloads", "pods"])
 
 
 @POD_MODES
+@pytest.mark.slow
 def test_virtual_time_begins_with_the_first_submission(tmp_path, expand):
     day = 86_400 * S
     make_trace(tmp_path, [{"t_submit": day}, {"t_submit": day + 20 * S}], [{"t_remove": day + 30 * S, "count": 2}])
@@ -259,6 +268,7 @@ def test_virtual_time_begins_with_the_first_submission(tmp_path, expand):
 
 
 @POD_MODES
+@pytest.mark.slow
 def test_a_workload_waits_until_all_pods_it_depends_on_have_ended(tmp_path, expand):
     pods = [{"workload_id": 0, "index": i, "run_us": (5 + 5 * i) * S} for i in range(2)]
     pods += [{"workload_id": 1, "t_submit": 1 * S}, {"workload_id": 2}]
@@ -272,6 +282,7 @@ def test_a_workload_waits_until_all_pods_it_depends_on_have_ended(tmp_path, expa
     ]
 
 
+@pytest.mark.slow
 def test_dependencies_that_cannot_end_do_not_hang_a_run(tmp_path):
     make_trace(tmp_path, [{}, {}, {"cpu_milli": 9e9}, {}], [{"count": 4}], deps={0: [1], 1: [0, 77], 3: [2]})
     output = run_one(tmp_path, {"mode": "timestamp"})
@@ -285,6 +296,7 @@ def test_dependencies_that_cannot_end_do_not_hang_a_run(tmp_path):
 
 
 @POD_MODES
+@pytest.mark.slow
 def test_pods_of_a_node_that_leaves_are_lost_and_tried_again(tmp_path, expand):
     pods = [{"run_us": 100 * S}, {"run_us": 100 * S, "t_submit": 1 * S}]
     make_trace(tmp_path, pods, [{}, {"t_remove": 40 * S}, {"t_add": 60 * S}])
@@ -299,6 +311,7 @@ def test_pods_of_a_node_that_leaves_are_lost_and_tried_again(tmp_path, expand):
     assert sum(output.tables["jobs"]["restarts"].to_pylist()) == 1
 
 
+@pytest.mark.slow
 def test_events_of_nodes_take_effect(tmp_path):
     kinds = [(10, 3), (30, 4), (40, 5), (400, 6)]  # cordoned, uncordoned, not ready, ready
     events = [{"t": t * S, "node_id": 0, "kind": kind} for t, kind in kinds]
@@ -315,6 +328,7 @@ def test_events_of_nodes_take_effect(tmp_path):
 
 
 @POD_MODES
+@pytest.mark.slow
 def test_a_pod_without_run_time_runs_as_long_as_the_trace_saw_it(tmp_path, expand):
     pods = [{}, {"t_submit": 2 * S, "run_us": None}, {"t_submit": 30 * S}]
     make_trace(tmp_path, pods)
@@ -326,6 +340,7 @@ def test_a_pod_without_run_time_runs_as_long_as_the_trace_saw_it(tmp_path, expan
     ]
 
 
+@pytest.mark.slow
 def test_bare_pods_of_a_workload_that_come_one_by_one_keep_their_run_times(tmp_path):
     make_trace(tmp_path, [{"workload_id": 0, "index": i, "t_submit": i * S, "run_us": (9 - i) * S} for i in range(3)])
     output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods"})
@@ -347,6 +362,7 @@ def test_pods_that_their_node_refuses_are_tried_again(tmp_path, expand):
 
 
 @pytest.mark.parametrize(("speeds", "is_told"), [({"V100": 2}, True), ({"T4": 2}, False)])
+@pytest.mark.slow
 def test_run_times_that_change_no_pod_are_told(tmp_path, speeds, is_told):
     make_trace(tmp_path, [{}], nodes=[{"gpu_count": 1, "gpu_model": "T4"}])
     output = run_one(tmp_path, {"mode": "timestamp"}, cluster={"run_time": {"factors": speeds}})

@@ -43,6 +43,7 @@ def test_the_search_gives_up_when_more_nodes_do_not_help():
 
 
 @pytest.mark.parametrize("noise", [1.2, 3])
+@pytest.mark.slow
 def test_checking_around_the_answer_finds_what_bisection_misses_on_a_noisy_curve(noise):
     bisected = checked = 0
     for seed in range(40):

@@ -123,6 +123,7 @@ job_name,organization,gpu_model,cpu_request,gpu_request,worker_num,submit_time,d
 }
 
 
+@pytest.mark.slow
 def test_spot_jobs_may_be_evicted_and_running_ones_were_there_before(tmp_path: Path) -> None:
     (tmp_path / "node_info_df.csv.gz").write_bytes(
         (data() / "traces/alibaba-spot-gpu-2026/node_info_df.csv.gz").read_bytes()

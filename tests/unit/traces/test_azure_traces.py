@@ -35,6 +35,7 @@ def packing(folder: Path) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_vms_are_packed_on_machines_of_one_type(tmp_path: Path) -> None:
     packing(tmp_path)
     trace = load_trace("azure-packing:packing_trace_zone_a_v1-1", data=tmp_path)
@@ -83,6 +84,7 @@ def functions(folder: Path) -> Path:
     return folder
 
 
+@pytest.mark.slow
 def test_calls_counted_by_the_minute_are_drawn_within_it_and_marked(tmp_path: Path) -> None:
     trace = load_trace("azure-functions", data=functions(tmp_path))
     submit = [trace.manifest.t_start_us + time for time in column(trace, "pods", "t_submit")]

@@ -51,6 +51,7 @@ def google_2011(folder: Path) -> Path:
     return folder
 
 
+@pytest.mark.slow
 def test_events_of_2011_are_folded_into_attempts_across_files(tmp_path: Path) -> None:
     trace = load_trace("google-2011", data=google_2011(tmp_path))
     assert column(trace, "workloads", "app") == ["logical"]
@@ -66,6 +67,7 @@ def test_events_of_2011_are_folded_into_attempts_across_files(tmp_path: Path) ->
     ]
 
 
+@pytest.mark.slow
 def test_machines_of_2011_join_and_leave(tmp_path: Path) -> None:
     trace = load_trace("google-2011", data=google_2011(tmp_path))
     names = column(trace, "nodes", "name")
@@ -101,6 +103,7 @@ def google_2019(folder: Path) -> Path:
     return folder
 
 
+@pytest.mark.slow
 def test_events_of_2019_are_folded_and_room_in_alloc_sets_is_taken_once(tmp_path: Path) -> None:
     trace = load_trace("google-2019", data=google_2019(tmp_path))
     assert column(trace, "workloads", "name") == ["5"]

@@ -68,6 +68,7 @@ PHILLY = {
 }
 
 
+@pytest.mark.slow
 def test_philly_jobs_with_attempts_and_machines(tmp_path: Path) -> None:
     made = read("philly", tmp_path, PHILLY)
     assert rows(made, "workload_id", "index", "attempt", "gpu_count", "node_id", "run_us", "end_state") == [

@@ -76,6 +76,7 @@ def test_a_list_of_tiresias_runs_on_the_cluster_described_beside_it(tmp_path: Pa
     assert column(trace, "pods", "gpu_count") == [4, 4, 4, 1]
 
 
+@pytest.mark.slow
 def test_throughputs_of_gavel_tell_run_times_and_what_does_not_work(tmp_path: Path) -> None:
     path = written(tmp_path, "gavel")
     trace = load_trace("gavel", data=path)
@@ -138,6 +139,7 @@ def test_a_workload_without_run_times_is_replayed_by_filling_the_cluster(tmp_pat
         ("gavel:103959", 986),
     ],
 )
+@pytest.mark.slow
 def test_every_job_of_a_real_list_is_read_or_counted(name: str, jobs: int) -> None:
     trace = load_trace(name)
     assert trace.workloads.num_rows + sum(trace.manifest.drops.values()) == jobs

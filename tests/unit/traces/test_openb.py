@@ -155,6 +155,7 @@ def test_a_damaged_file_is_refused_by_file_line_column_and_value(
     assert f"openb_pod_list_default.csv.gz{message}" in str(caught.value)
 
 
+@pytest.mark.slow
 def test_missing_files_and_names_say_what_is_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KSCHED_DATA", raising=False)
     data = openb_folder(tmp_path)

@@ -96,6 +96,7 @@ def test_the_largest_job_counts_where_the_header_is_wrong_about_the_machine(tmp_
     assert len(trace.manifest.changes) == 2
 
 
+@pytest.mark.slow
 def test_a_log_of_more_pods_than_memory_holds_is_refused(tmp_path: Path) -> None:
     header = "; MaxNodes: 40000\n; MaxProcs: 40000\n"
     jobs = [f"{number} 0 0 5 40000 -1 -1 -1 -1 -1 {REST}" for number in range(300)]

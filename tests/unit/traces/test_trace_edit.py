@@ -130,6 +130,7 @@ def test_load_is_raised_by_arrivals_and_never_by_run_times() -> None:
     assert made.nodes.column("t_add").to_pylist() == [None, 125 * S]
 
 
+@pytest.mark.slow
 def test_nodes_are_scaled_by_kind_or_taken_from_elsewhere(tmp_path: Path) -> None:
     assert column(edited(nodes="50%").nodes, "count").tolist() == [2]
     more = edited(nodes="8").nodes
@@ -153,6 +154,7 @@ def test_joined_traces_keep_their_own_jobs_and_parts_of_a_recording_their_distan
     assert parts.manifest.epoch_unix_us == 10**15
 
 
+@pytest.mark.slow
 def test_edits_repeat_to_the_same_bytes_and_none_changes_nothing(tmp_path: Path) -> None:
     made = [write_trace(edited(sample="50%", load=1.5), tmp_path / name) for name in "ab"]
     assert made[0].content_hash == made[1].content_hash
@@ -162,6 +164,7 @@ def test_edits_repeat_to_the_same_bytes_and_none_changes_nothing(tmp_path: Path)
     assert load_trace(tmp_path / "a").manifest.edits == made[0].edits
 
 
+@pytest.mark.slow
 def test_edits_are_axes_of_an_experiment_and_make_its_runs_differ(tmp_path: Path) -> None:
     (tmp_path / "machines.csv").write_text("name,cores,memory\nx1,64,512\n")
     (tmp_path / "e.yaml").write_text(

@@ -26,6 +26,7 @@ def small(**changes: Any) -> GeneratorConfig:
     return GeneratorConfig.model_validate({"pods": 400, "nodes": 30, **changes})
 
 
+@pytest.mark.slow
 def test_the_shipped_trace_is_what_its_recorded_settings_generate() -> None:
     shipped = load_trace(SHIPPED)
     again = generate(GeneratorConfig.model_validate(shipped.manifest.generator))
@@ -34,6 +35,7 @@ def test_the_shipped_trace_is_what_its_recorded_settings_generate() -> None:
     assert GeneratorConfig(name="quickstart", seed=11) == GeneratorConfig(**shipped.manifest.generator)
 
 
+@pytest.mark.slow
 def test_the_shipped_trace_is_small_mixed_loaded_and_sound() -> None:
     shipped = load_trace(SHIPPED)
     assert sum(path.stat().st_size for path in SHIPPED.iterdir()) < 300_000
@@ -57,6 +59,7 @@ def test_the_shipped_trace_is_small_mixed_loaded_and_sound() -> None:
     assert {n["gpu_model"] for n in nodes} == {None, "T4", "A10", "A100"}
 
 
+@pytest.mark.slow
 def test_a_seed_gives_one_trace_and_another_seed_another() -> None:
     first, again, other = generate(small()), generate(small()), generate(small(seed=1))
     assert first.content_hash == again.content_hash != other.content_hash
@@ -116,6 +119,7 @@ def test_run_times_follow_the_body_and_stay_below_the_longest() -> None:
     assert (longest == 3600).mean() < 0.01
 
 
+@pytest.mark.slow
 def test_users_are_unequal_and_repeat_themselves() -> None:
     trace = generate(GeneratorConfig(pods=5000))
     users = trace.workloads.to_pandas().user.value_counts()

@@ -68,6 +68,7 @@ def test_check_reports_and_succeeds_and_strictly_fails_on_warnings(run: Run) -> 
     assert run("check", "quickstart", "--strict").exit_code == 0
 
 
+@pytest.mark.slow
 def test_convert_writes_a_trace_equal_to_the_raw_files(run: Run, tmp_path: Path) -> None:
     data = openb_folder(tmp_path / "d")
     assert run("convert", "openb", "--data", data, "--list", "multigpu20", "-o", "out").exit_code == 0

@@ -118,6 +118,7 @@ def test_a_mistake_is_named_with_its_line_before_anything_runs(
     assert not (folder / "none-search").exists()
 
 
+@pytest.mark.slow
 def test_an_ordinary_run_takes_the_values_to_begin_with(folder: Path) -> None:
     sweep = ksched.run_experiment(written(folder), folder / "plain", jobs=1, progress=False)
     assert len(sweep.result.done) == 2

@@ -123,6 +123,7 @@ def test_going_back_to_an_old_template_reuses_its_replicaset() -> None:
     assert sets["v1"].metadata.annotations[REVISION_ANNOTATION] == "3"
 
 
+@pytest.mark.slow
 def test_scaling_follows_and_history_beyond_the_limit_is_deleted() -> None:
     made = cluster()
     made.client.create(deployment(1, revisionHistoryLimit=1))

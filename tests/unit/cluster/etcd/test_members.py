@@ -39,6 +39,7 @@ def test_the_cluster_goes_on_when_its_leader_dies_and_the_dead_one_catches_up_la
     assert cluster.get(b"a", member=dead, serializable=True) == b"2"
 
 
+@pytest.mark.slow
 def test_a_member_that_dies_while_paused_answers_what_it_was_asked_meanwhile() -> None:
     cluster = Cluster(members=3)
     leader = cluster.etcd.leader()

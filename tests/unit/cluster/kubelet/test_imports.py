@@ -4,9 +4,12 @@ import ast
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
+
 from ksched.cluster import kubelet
 
 
+@pytest.mark.slow
 def test_the_kubelet_has_no_import_cycle() -> None:
     root = Path(kubelet.__file__).parent
     graph: TopologicalSorter[str] = TopologicalSorter()

@@ -113,6 +113,7 @@ def test_the_preemptor_is_bound_when_the_last_victim_is_gone() -> None:
     assert world.attempts("high") == [1, 2, 6]
 
 
+@pytest.mark.slow
 def test_nobody_else_is_evicted_while_victims_take_their_time() -> None:
     world = World()
     world.pod("high", HIGH, cpu="2")

@@ -43,6 +43,7 @@ def test_an_empty_group_counts_the_daemon_sets_that_would_run_on_it(tmp_path, sc
 
 
 @both
+@pytest.mark.slow
 def test_starting_nodes_count_their_daemon_sets(tmp_path, scaler):
     later = [{"at": "20s"}, workload("other", 2, 1)]
     groups = {"small": group(4, 1, start_up="5m")}
@@ -52,6 +53,7 @@ def test_starting_nodes_count_their_daemon_sets(tmp_path, scaler):
     assert bought(record) == {"small": 2}
 
 
+@pytest.mark.slow
 def test_consolidation_counts_the_daemon_sets_of_the_replacement(tmp_path):
     groups = SIZES | {"big": SIZES["big"] | {"start": 1}}
     for cpu, nodes in ((3.5, {"big": 1}), (3, {"big": 1, "small": 1})):

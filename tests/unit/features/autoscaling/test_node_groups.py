@@ -33,6 +33,7 @@ def test_a_run_without_nodes_waits_for_those_that_are_ordered(folder):
     assert all(finished is not None for (finished,) in columns(output, "pods", "t_finished_us"))
 
 
+@pytest.mark.slow
 def test_nodes_of_a_group_may_be_like_one_of_the_trace_and_beside_it(folder):
     output = run(folder, groups={"a": {"like": "n0", "max": 1, "start": 1}}, trace_nodes=True)
     assert columns(output, "nodes", "node", "cpu_milli", "memory_b") == [("n0", 1000, 8 << 30), ("a-0", 1000, 8 << 30)]
@@ -51,18 +52,21 @@ def test_groups_that_never_have_a_node_are_refused(folder, options, hint):
         run(folder, **{"groups": {"a": GROUP}} | options)
 
 
+@pytest.mark.slow
 def test_pods_that_no_group_can_help_do_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"resources": {"cpu": "500m"}}}, scaler="cluster-autoscaler")
     assert output.t_end_us == 3960 * S and not columns(output, "node_costs", "node")
     assert output.warnings == (Mentions("autoscaling", "3 pods", "any group"),)
 
 
+@pytest.mark.slow
 def test_a_group_whose_nodes_never_come_does_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"start_up": "20m"}}, scaler="cluster-autoscaler")
     spells = [(end - begin) // (60 * S) for begin, end in columns(output, "node_costs", "t_from_us", "t_to_us")]
     assert set(spells) == {15} and output.t_end_us < 4 * 3600 * S
 
 
+@pytest.mark.slow
 def test_karpenter_returns_an_empty_node_at_once(folder):
     output = run(folder, groups={"a": GROUP | {"resources": {"cpu": 2, "memory": "16Gi"}}}, scaler="karpenter")
     first, second = columns(output, "node_costs", "node", "t_from_us", "t_to_us")
@@ -71,6 +75,7 @@ def test_karpenter_returns_an_empty_node_at_once(folder):
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_pods_of_a_node_that_is_given_back_run_again_elsewhere(tmp_path, expand):
     make_trace(tmp_path, [{"run_us": 600 * S, "cpu_milli": 1000.0}])
     groups = {"large": GROUP | {"start": 1, "price": 9}, "small": GROUP | {"resources": {"cpu": 1, "memory": "8Gi"}}}
@@ -106,6 +111,7 @@ def test_a_strategy_of_ones_own_is_a_file_beside_the_experiment(tmp_path):
         run(tmp_path, descheduler={"strategies": {"own.py:Restles": None}})
 
 
+@pytest.mark.slow
 def test_nodes_that_are_ordered_later_fail_at_the_same_rates(folder):
     faults = {"rates": [{"mtbf": "20m", "repair": "1m", "node_crash": {"share": 1}}]}
     options = {"groups": {"a": GROUP}, "scaler": "karpenter"}

@@ -1,5 +1,7 @@
 """What runs with latencies record beside the rest: what pods waited for, and how busy the control plane was."""
 
+import pytest
+
 from tests.unit.experiments.small import S, columns, make_trace, run_one
 
 MS = 1000
@@ -24,12 +26,14 @@ def test_the_phases_of_a_start_follow_each_other_without_a_gap(tmp_path):
     assert columns(output, "startup", "row") == [(0,), (1,)]
 
 
+@pytest.mark.slow
 def test_pods_that_never_ran_have_no_start(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 5000.0}, {}])
     output = run_one(tmp_path, {"mode": "timestamp"}, cluster={"scheduler": {"decision": "1ms"}})
     assert columns(output, "startup", "row") == [(1,)]
 
 
+@pytest.mark.slow
 def test_the_load_of_the_control_plane_is_counted_from_sample_to_sample(tmp_path):
     make_trace(tmp_path, [{"t_submit": i * S, "run_us": 2 * S} for i in range(4)])
     output = run_one(tmp_path, {"mode": "timestamp"}, cluster={"etcd": {"commit": "4ms"}})

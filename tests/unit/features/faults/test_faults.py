@@ -32,6 +32,7 @@ def lives(output, *names):
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_pods_of_a_lost_zone_run_again_elsewhere_once_they_were_evicted(folder, expand):
     output = run(folder, {"at": "10m", "for": "10m", "node_crash": {"zone": "a"}}, expand=expand)
     assert columns(output, "faults", "t_begin_us", "t_end_us", "kind", "target") == [
@@ -50,6 +51,7 @@ def test_pods_of_a_lost_zone_run_again_elsewhere_once_they_were_evicted(folder, 
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_a_machine_that_never_comes_back_leaves_the_cluster_and_its_pods_run_elsewhere(folder, expand):
     output = run(folder, {"at": "10m", "node_crash": {"node": "n0"}}, expand=expand)
     assert columns(output, "faults", "t_end_us", "target") == [(None, "node n0")]
@@ -77,6 +79,7 @@ def test_without_a_majority_of_etcd_running_pods_run_on_and_new_ones_come_later(
     assert all(150 <= created <= 155 and finished == created + 1200 for created, finished in lived[3:])
 
 
+@pytest.mark.slow
 def test_a_pod_that_the_trace_deletes_is_not_submitted_again(tmp_path):
     pods = [{"run_us": 700 * S}]
     make_trace(tmp_path, pods, [{}, {}], service=True)
@@ -93,6 +96,7 @@ def test_pods_of_a_node_that_is_cut_off_run_on_and_end_once_it_is_back(folder):
             assert 630 * S <= deleted < 700 * S, "evicted after 350 s, which its kubelet hears later"
 
 
+@pytest.mark.slow
 def test_a_kubelet_that_was_cut_off_for_a_minute_reports_what_has_ended_meanwhile(tmp_path):
     make_trace(tmp_path, [{"run_us": 40 * S}], [{}])
     output = run(tmp_path, {"at": "20s", "for": "1m", "partition": {"node": "n0"}})
@@ -100,6 +104,7 @@ def test_a_kubelet_that_was_cut_off_for_a_minute_reports_what_has_ended_meanwhil
     assert 80 * S <= finished <= 90 * S and reason is None
 
 
+@pytest.mark.slow
 def test_a_scheduler_that_is_cut_off_stands_still(folder):
     output = run(folder, {"at": "35s", "for": "10m", "partition": {"component": "scheduler"}})
     scheduled = [scheduled for _, scheduled in lives(output, "t_create_us", "t_scheduled_us")]
@@ -107,6 +112,7 @@ def test_a_scheduler_that_is_cut_off_stands_still(folder):
     assert all(attempt == 1 for (attempt,) in columns(output, "decisions", "attempt"))
 
 
+@pytest.mark.slow
 def test_clients_of_a_restarted_api_server_list_again_and_go_on(folder):
     schedule = [
         {"at": "35s", "for": "1m", "apiserver_restart": {}},
@@ -252,6 +258,7 @@ def test_nodes_of_groups_fail_by_names_that_they_may_have(folder, which, message
         run_one(folder, {"mode": "timestamp"}, **keys)
 
 
+@pytest.mark.slow
 def test_a_fault_that_does_not_come_about_is_told(folder):
     crash = {"for": "1m", "node_crash": {"node": "n0"}}
     assert run(folder, {"at": "1m"} | crash).warnings == ()

@@ -22,6 +22,7 @@ def run(folder: Path, policy: dict[str, Any], **cluster: Any) -> dict[str, dict[
     return {row["workload"]: row for row in output.tables["groups"].to_pylist()}
 
 
+@pytest.mark.slow
 def test_pods_that_start_one_by_one_hold_nodes_while_their_group_waits(tmp_path: Path) -> None:
     groups = run(tmp_path, {"disable": ["Coscheduling"]})
     assert list(groups) == ["w0", "w1"]
@@ -32,6 +33,7 @@ def test_pods_that_start_one_by_one_hold_nodes_while_their_group_waits(tmp_path:
 
 
 @pytest.mark.parametrize("kubernetes", ["1.35", "1.36"])
+@pytest.mark.slow
 def test_a_policy_with_gang_scheduling_gets_pod_groups(tmp_path: Path, kubernetes: str) -> None:
     groups = run(tmp_path, {"filter": [GANG]}, kubernetes=kubernetes)
     late = groups["w1"]
@@ -41,6 +43,7 @@ def test_a_policy_with_gang_scheduling_gets_pod_groups(tmp_path: Path, kubernete
     assert late["held_in_vain"] == 0
 
 
+@pytest.mark.slow
 def test_nodes_that_are_given_back_were_held_in_vain(tmp_path: Path) -> None:
     pods = [{"workload_id": 0, "run_us": 400 * S}] * 2 + [{"workload_id": 1}] * 3
     pods = [{**pod, "index": i % 2 if i < 2 else i - 2} for i, pod in enumerate(pods)]

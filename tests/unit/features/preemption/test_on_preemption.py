@@ -54,6 +54,7 @@ def test_the_rule_is_the_same_for_every_preemptor(tmp_path, policy, rule, keys, 
 
 
 @pytest.mark.parametrize(("policy", "end"), [("DefaultPreemption", 50), ("shipped", 50), ("own", 110)])
+@pytest.mark.slow
 def test_without_the_key_the_policy_decides(tmp_path, policy, end):
     make_trace(tmp_path, LONG_THEN_URGENT)
     assert ends(run_one(tmp_path, REPLAY, policy=POLICIES[policy]))[0] == end
@@ -61,6 +62,7 @@ def test_without_the_key_the_policy_decides(tmp_path, policy, end):
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
 @pytest.mark.parametrize(("rule", "wasted"), [("resume", 0), ("restart", 100)])
+@pytest.mark.slow
 def test_the_rest_of_a_gang_shares_the_rule(tmp_path, expand, rule, wasted):
     gang = [{"workload_id": 0, "index": index, **LONG_THEN_URGENT[0]} for index in range(2)]
     make_trace(tmp_path, [*gang, LONG_THEN_URGENT[1]], [{}, {}], gangs=True)
@@ -70,6 +72,7 @@ def test_the_rest_of_a_gang_shares_the_rule(tmp_path, expand, rule, wasted):
 
 @pytest.mark.parametrize(("keys", "third"), [({}, 140), (CHECKPOINTS, 203)])
 @pytest.mark.parametrize("policy", ["shipped", "own"])
+@pytest.mark.slow
 def test_lost_work_counts_as_remaining_time(tmp_path, policy, keys, third):
     """At 60 s the first job has 100 s left, or 63 s with its checkpoint, and the third 80 s."""
     make_trace(tmp_path, [{"t_submit": at * S, "run_us": run * S} for at, run in [(0, 100), (45, 15), (55, 80)]])

@@ -25,6 +25,7 @@ def run_times(folder, run_time, **keys):
     return sorted(columns(output, "run_times", "workload", "node", "run_s", "alone_s", "work_s"))
 
 
+@pytest.mark.slow
 def test_a_slower_gpu_makes_pods_longer(tmp_path):
     make_trace(tmp_path, [{"gpu_count": 1, "gpu_milli": 1000}] * 2, GPU_NODES)
     found = run_times(tmp_path, {"factors": {"V100": 1, "K80": 0.25}})
@@ -42,12 +43,14 @@ def test_a_slower_gpu_makes_pods_longer(tmp_path):
         ("speeds.csv", "label:kubernetes.io/hostname,speed\nn1,0.25\n"),
     ],
 )
+@pytest.mark.slow
 def test_factors_may_stand_in_a_table(tmp_path, name, text):
     make_trace(tmp_path, [{"gpu_count": 1, "gpu_milli": 1000}] * 2, GPU_NODES)
     (tmp_path / name).write_text(text)
     assert [row[2] for row in sorted(run_times(tmp_path, {"factors": name}), key=lambda row: row[1])] == [10, 40]
 
 
+@pytest.mark.slow
 def test_a_model_of_ones_own_is_a_class_in_a_file(tmp_path):
     make_trace(tmp_path, [{"run_us": 10 * S, "cpu_milli": 500.0}, {"run_us": 30 * S, "cpu_milli": 500.0}])
     mine = tmp_path / "mine.py"
@@ -70,6 +73,7 @@ def test_a_run_with_another_table_is_another_run(tmp_path):
     assert len(found) == 2
 
 
+@pytest.mark.slow
 def test_runs_without_the_key_know_nothing_of_it(tmp_path):
     make_trace(tmp_path, [{}])
     (spec,) = make_plan(load_experiment(experiment_file(tmp_path))).selected
@@ -78,6 +82,7 @@ def test_runs_without_the_key_know_nothing_of_it(tmp_path):
 
 
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.slow
 def test_a_checkpoint_keeps_the_work_that_was_done_however_slowly(tmp_path, expand):
     make_trace(tmp_path, [{"run_us": 1000 * S}], [{"cpu_milli": 8000.0, "labels": [("speed", "half")]}, {}])
     crash = {"at": "1000s", "for": "2h", "node_crash": {"node": "n0"}}

@@ -42,6 +42,7 @@ def ended(table):
     return found
 
 
+@pytest.mark.slow
 def test_requests_are_spread_evenly_and_told_by_distance(tmp_path):
     trace(tmp_path)
     output = run_one(tmp_path, {"mode": "timestamp"}, traffic=traffic(work="2ms"))
@@ -58,6 +59,7 @@ def test_requests_are_spread_evenly_and_told_by_distance(tmp_path):
     assert rows["requests"].sum() == pytest.approx(3000)
 
 
+@pytest.mark.slow
 def test_requests_before_the_first_rules_are_lost(tmp_path):
     trace(tmp_path)
     output = run_one(tmp_path, {"mode": "timestamp"}, traffic=traffic(interval="1s"))
@@ -67,6 +69,7 @@ def test_requests_before_the_first_rules_are_lost(tmp_path):
     assert lost["requests"].tolist() == pytest.approx([10])
 
 
+@pytest.mark.slow
 def test_calls_have_a_beginning_and_an_end_and_may_come_from_outside(tmp_path):
     trace(tmp_path)
     output = run_one(tmp_path, {"mode": "timestamp"}, traffic=traffic(begin="90s", end="130s", caller=None))
@@ -75,6 +78,7 @@ def test_calls_have_a_beginning_and_an_end_and_may_come_from_outside(tmp_path):
     assert rows["caller"].isna().all()
 
 
+@pytest.mark.slow
 def test_clients_outside_the_cluster_get_no_answer_while_it_has_no_node(tmp_path):
     trace(tmp_path)
     groups = {"a": {"resources": {"cpu": 8, "memory": "64Gi"}, "max": 1}}
@@ -84,6 +88,7 @@ def test_clients_outside_the_cluster_get_no_answer_while_it_has_no_node(tmp_path
 
 
 @pytest.mark.parametrize("expand", ["workloads", "pods"])
+@pytest.mark.slow
 def test_jobs_and_bare_pods_can_be_called_as_well(tmp_path, expand):
     make_trace(tmp_path, [{"run_us": 60 * S}, {"run_us": 30 * S}], [{}, {}])
     output = run_one(tmp_path, {"mode": "timestamp", "expand": expand}, traffic=traffic())
@@ -93,6 +98,7 @@ def test_jobs_and_bare_pods_can_be_called_as_well(tmp_path, expand):
     assert requests[None, 1] == pytest.approx(10)
 
 
+@pytest.mark.slow
 def test_a_run_without_calls_has_no_such_table_and_no_proxy(tmp_path):
     trace(tmp_path)
     experiment = load_experiment(experiment_file(tmp_path, axes={"traffic": {"none": {}, "some": traffic()}}))
@@ -103,6 +109,7 @@ def test_a_run_without_calls_has_no_such_table_and_no_proxy(tmp_path):
     assert "traffic" not in without.output().tables
 
 
+@pytest.mark.slow
 def test_names_the_trace_does_not_have_are_told(tmp_path):
     trace(tmp_path)
     some = traffic()

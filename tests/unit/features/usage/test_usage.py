@@ -104,6 +104,7 @@ def test_usage_that_fills_a_node_has_pods_evicted():
     assert cluster.until("low is Failed").status.reason == "Evicted"
 
 
+@pytest.mark.slow
 def test_usage_of_a_trace_reaches_its_pods_and_the_results(tmp_path):
     jobs = [
         {"job": "a", "submit": 0, "run": 100, "cpu": 2, "memory": "1Gi", "cpu_used": 1, "memory_used": "512Mi"},

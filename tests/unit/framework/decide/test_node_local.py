@@ -280,6 +280,7 @@ def test_what_a_plugin_did_not_read_does_not_make_it_be_asked() -> None:
     assert asked[5:] == ["labels", "usage", "nothing", "images"]
 
 
+@pytest.mark.slow
 def test_pods_of_equal_signature_share_a_column() -> None:
     asked = []
 

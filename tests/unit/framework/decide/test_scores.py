@@ -95,6 +95,7 @@ def test_a_stretch_ends_at_0_and_100(raw: tuple) -> None:
 
 @given(st.lists(st.integers(0, 2**40), min_size=1, max_size=6), st.booleans())
 @settings(max_examples=100, deadline=None, derandomize=True)
+@pytest.mark.slow
 def test_the_default_normaliser_is_upstreams_integer_arithmetic(raw: list[int], reverse: bool) -> None:
     scores = np.array(raw)
     normalizer = DefaultNormalizer(reverse=reverse)

@@ -62,6 +62,7 @@ def test_the_search_begins_where_the_last_one_ended() -> None:
     assert seen[3] == names[50:150]
 
 
+@pytest.mark.slow
 def test_a_sampled_record_speaks_of_the_nodes_looked_at_only() -> None:
     names = [f"n{i:03}" for i in range(400)]
     fw = framework(

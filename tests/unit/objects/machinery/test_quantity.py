@@ -224,6 +224,7 @@ def test_parsing_agrees_with_fractions(sign, number, suffix):
 
 
 @given(numbers, suffixes, numbers, suffixes)
+@pytest.mark.slow
 def test_order_and_sums_agree_with_fractions(a, suffix_a, b, suffix_b):
     left, right = Quantity.parse(a + suffix_a), Quantity.parse(b + suffix_b)
     exact_left, exact_right = exact(a, suffix_a), exact(b, suffix_b)

@@ -158,6 +158,7 @@ def test_a_matcher_agrees_with_its_requirements_one_by_one(match_labels, require
 
 
 @given(label_maps, expressions, label_maps)
+@pytest.mark.slow
 def test_a_matcher_reads_no_other_keys_than_it_tells(match_labels, requirements, labels):
     matcher = LabelSelectorMatcher(selector(match_labels, *requirements))
     read = {key: value for key, value in labels.items() if key in matcher.keys}

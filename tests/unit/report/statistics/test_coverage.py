@@ -65,6 +65,7 @@ def test_the_truth_of_each_distribution_is_right() -> None:
         assert float(values.std()) == pytest.approx(distribution.sd, rel=0.1)
 
 
+@pytest.mark.slow
 def test_the_documented_table_is_what_the_command_prints() -> None:
     """Checked on the column that is quick to compute again; the others come from the same samples."""
     rows = [line.split("|")[1:-1] for line in DOCUMENT.read_text(encoding="utf-8").splitlines() if "|" in line]

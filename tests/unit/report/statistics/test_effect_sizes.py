@@ -19,6 +19,7 @@ def test_hedges_g_is_d_z_times_the_small_sample_factor() -> None:
     assert math.isnan(s.hedges_g([1.0, 2.0])) and math.isnan(s.hedges_g([2.0, 2.0, 2.0]))
 
 
+@pytest.mark.slow
 def test_hedges_g_is_unbiased_where_d_z_is_not() -> None:
     samples = np.random.default_rng(5).normal(0.8, 1.0, (4000, 6))
     g = np.mean([s.hedges_g(row) for row in samples])

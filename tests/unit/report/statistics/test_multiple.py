@@ -27,6 +27,7 @@ def test_holm(p: list[float], adjusted: list[float]) -> None:
 
 
 @given(st.lists(st.floats(0, 1), min_size=1, max_size=20))
+@pytest.mark.slow
 def test_holm_lies_between_no_correction_and_bonferroni_and_keeps_the_order(p: list[float]) -> None:
     adjusted = holm(p)
     assert (adjusted >= np.array(p)).all()

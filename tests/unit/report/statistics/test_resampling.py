@@ -74,6 +74,7 @@ def test_job_intervals_cover_the_mean_of_clustered_pods_where_single_pods_do_not
     assert single / 100 < 0.6
 
 
+@pytest.mark.slow
 def test_pods_as_their_own_jobs_are_the_plain_bootstrap() -> None:
     values = np.random.default_rng(5).lognormal(0, 1, 200)
     found = s.job_bootstrap(values, key="k")

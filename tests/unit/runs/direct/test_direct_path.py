@@ -61,6 +61,7 @@ def test_run_json_names_the_path_and_the_key_is_stored_only_if_set(tmp_path):
         ({}, {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}, "NoExecute"),
     ],
 )
+@pytest.mark.slow
 def test_what_the_direct_path_lacks_selects_the_full_model(tmp_path, cluster, node, reason):
     make_trace(tmp_path, [{}], [{}, node])
     output = run_one(tmp_path, TIMED, cluster=cluster)
@@ -132,6 +133,7 @@ def test_any_read_of_an_omitted_field_restarts_the_run(tmp_path, spelling):
     assert columns(output, "pods", "attempts", "node") == [(2, "n0")]
 
 
+@pytest.mark.slow
 def test_names_in_the_source_of_a_plugin_do_not_select_the_path(tmp_path):
     make_trace(tmp_path, [{}])
     (tmp_path / "own.py").write_text(READS % "pod.status.disruption is None and pod.spec.to_dict()")

@@ -22,6 +22,7 @@ def jobs(output, *names):
     return columns(output, "jobs", *names)
 
 
+@pytest.mark.slow
 def test_a_preempted_bare_pod_is_killed_and_its_work_wasted(tmp_path):
     make_trace(tmp_path, LOW_THEN_URGENT)
     output = run_one(tmp_path, {"expand": "pods"})
@@ -33,6 +34,7 @@ def test_a_preempted_bare_pod_is_killed_and_its_work_wasted(tmp_path):
 
 
 @both_modes
+@pytest.mark.slow
 def test_a_job_is_followed_across_its_attempts(tmp_path, expand):
     make_trace(tmp_path, LOW_THEN_URGENT)
     output = run_one(tmp_path, {"expand": expand}, faults={"checkpoints": [{"every": "30s", "restart": "5s"}]})
@@ -40,6 +42,7 @@ def test_a_job_is_followed_across_its_attempts(tmp_path, expand):
     assert jobs(output, *names)[0] == ("completed", 50, 1000 + 50 + 10 + 5, 1, 1, 1000, 10 + 5)
 
 
+@pytest.mark.slow
 def test_a_pod_that_exits_with_0_when_preempted_has_not_completed(tmp_path):
     make_trace(tmp_path, LOW_THEN_URGENT)
     output = run_one(tmp_path, {}, cluster={"runtime": {"sigterm_exit_code": 0}})
@@ -47,6 +50,7 @@ def test_a_pod_that_exits_with_0_when_preempted_has_not_completed(tmp_path):
 
 
 @both_modes
+@pytest.mark.slow
 def test_pods_of_one_workload_that_arrive_apart_are_one_job(tmp_path, expand):
     first, second = members(10, 20)
     make_trace(tmp_path, [first, second | {"t_submit": 5 * S}])
@@ -63,6 +67,7 @@ def test_a_service_keeps_its_replicas_through_a_crash_and_is_deleted(tmp_path, e
     assert sorted(columns(output, "replicas", "useful_s")) == [(pytest.approx(1400, abs=10),), (2000,)]
 
 
+@pytest.mark.slow
 def test_unfinished_jobs_have_a_state_at_the_horizon(tmp_path):
     make_trace(
         tmp_path, [{"run_us": 100 * S}, {"t_submit": S}, {"t_submit": 2 * S}, {"t_submit": 99 * S}], deps={2: [0]}
@@ -103,6 +108,7 @@ def test_completed_members_of_a_gang_are_not_restarted(tmp_path, expand):
     assert columns(output, "replicas", "state", "restarts") == [("completed", 0), ("completed", 1)]
 
 
+@pytest.mark.slow
 def test_a_gang_is_lost_with_a_member_that_is_not_restarted(tmp_path):
     make_trace(tmp_path, [*members(1000, 1000, priority=0), LOW_THEN_URGENT[1]], [{}, {}], gangs=True)
     output = run_one(tmp_path, {"expand": "pods"})
@@ -171,6 +177,7 @@ def test_a_run_waits_for_a_long_fault_to_be_repaired(tmp_path, fault):
         {"apiserver": {"request": {"kind": "exponential", "mean": "50ms"}}},
     ],
 )
+@pytest.mark.slow
 def test_the_first_pod_waits_for_its_priority_class(tmp_path, cluster):
     make_trace(tmp_path, [{"priority": number} for number in (3, 2, 1)], [{}] * 3)
     output = run_one(tmp_path, {"expand": "pods"}, cluster=cluster)

@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import RequestHandler
@@ -16,6 +18,7 @@ spec: {selector: {app: web}, ports: [{name: http, port: 80}]}
 """
 
 
+@pytest.mark.slow
 def test_a_service_answers_with_the_name_of_the_pod():
     cluster = Cluster(2, options={"apiserver": ApiServerConfig(admission="strict"), "proxy": {"mode": "ipvs"}})
     handler = RequestHandler(Backend(cluster))

@@ -52,6 +52,7 @@ def test_sidecars_single_containers_and_pod_level_requests(tmp_path, only, spec,
     assert replicas(tmp_path, "{c: {cpu: 50m}, s: {cpu: 100m}}", metric(only=only), **spec) == expected
 
 
+@pytest.mark.slow
 def test_the_metric_of_an_absent_container_is_unavailable(tmp_path):
     with pytest.warns(ManifestWarning, match="did not receive metrics"):
         assert replicas(tmp_path, "{c: {cpu: 75m}}", metric(only="absent")) == 4

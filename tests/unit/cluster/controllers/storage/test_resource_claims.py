@@ -118,6 +118,7 @@ def test_an_allocated_claim_is_protected_until_its_pod_is_gone(cluster: Cluster)
     cluster.until(lambda c: not claims(c))
 
 
+@pytest.mark.slow
 def test_a_claim_that_gets_its_finalizer_keeps_its_device_from_others(cluster: Cluster) -> None:
     cluster.apply(DEVICES.split("---")[2].replace("name: shared", "name: other"))
     cluster.apply(pod("first", claim="shared"))

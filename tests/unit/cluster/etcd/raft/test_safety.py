@@ -35,6 +35,7 @@ def test_safety_holds_while_members_come_and_go(seeds: range) -> None:
         cluster.heal()
 
 
+@pytest.mark.slow
 def test_a_schedule_repeats_exactly() -> None:
     first, second = RandomCluster(1), RandomCluster(1)
     for cluster in (first, second):

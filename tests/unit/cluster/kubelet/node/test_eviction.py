@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from ksched.objects.core.node import Node
 from ksched.objects.machinery.meta import condition_of
 from ksched.sim import SECOND
@@ -87,6 +89,7 @@ def test_a_shortage_that_comes_back_is_not_left_for_five_minutes() -> None:
     assert crowd.history.of("pods/default/b")[-1][4]["status"]["phase"] == "Failed"
 
 
+@pytest.mark.slow
 def test_an_evicted_pod_says_why() -> None:
     crowd = Crowd({"a": ("1Gi", "11Gi", 0)})
     crowd.evicted(100)

@@ -149,6 +149,7 @@ def test_images_that_a_node_has_from_the_start_are_not_pulled() -> None:
     assert made.kubelets["n0"].pods[0].status.phase == "Running"
 
 
+@pytest.mark.slow
 def test_sizes_and_popularity_follow_their_distributions() -> None:
     catalog = Catalog(ImagesConfig(number=50, popularity=1.0, median="200M", sigma=1.0), seed=3)
     sizes = np.log([catalog.image(f"i{n}:v1").size for n in range(2000)])

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ksched.objects.core.pod import Pod
 from tests.unit.cluster.kubelet.stories import Story
 
@@ -40,6 +42,7 @@ does: {first: {run: 1s, exit: [1, 1, 0]}}
     assert rows[-1] == (13, "Running", {"first": "exited 0", "main": "ready"})
 
 
+@pytest.mark.slow
 def test_containers_are_restarted_one_by_one_with_their_last_end_on_record() -> None:
     story = Story("{containers: [{name: a}, {name: b}], does: {a: {run: 5s, exit: 3}}}", until=7)
     a, b = story.status()["containerStatuses"]
