@@ -69,6 +69,15 @@ def test_a_subclass_of_backfill_that_names_its_level_gets_no_warning(planned):
     assert warned(f"{OVERRIDE} places_planned_jobs = {planned}\n{check}") == []
 
 
+def test_a_subclass_of_backfill_that_is_named_at_jobs_keeps_its_job_plan(tmp_path):
+    (tmp_path / "mine.py").write_text(f"from {Backfill.__module__} import Backfill\n{OVERRIDE}")
+    profile = {"plugins": {"jobs": {"enabled": [{"name": f"{tmp_path / 'mine.py'}:Mine"}]}}}
+    kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    with pytest.warns(DeprecationWarning, match="places_planned_jobs"):
+        (loaded,) = ksched.load_configuration(kind | {"profiles": [profile]}).profiles
+    assert [entry.plugin.cls.__name__ for entry in loaded.points["jobs"]] == ["Mine"]
+
+
 def test_no_replacement_is_deprecated_itself():
     targets = {*_compat.MOVED_MODULES.values(), *(new for targets in _compat.MOVED_NAMES.values() for new in targets)}
     assert targets & set(_compat.MOVED_MODULES) == set()

@@ -7,7 +7,7 @@ The merge of defaults and file and the expansion of ``multiPoint`` follow upstre
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -24,12 +24,13 @@ from ksched.framework.configure.configuration import (
     PluginSet,
     ProfileSpec,
 )
+from ksched.framework.configure.former_points import as_job_policy, move_job_policies
 from ksched.framework.configure.imported import read_source
 from ksched.framework.configure.input_files import check_files, file_hashes, located
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
-from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, had_point, implements, job_stage
+from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, implements, job_stage
 from ksched.objects.machinery.base import camel
 
 EVERYTHING = "*"
@@ -261,7 +262,8 @@ def _profile(
         return found[name]
 
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
-    switched_off = _move_job_policies(sets, find)
+    found |= {entry.name: as_job_policy(find(entry.name)) for entry in sets["jobs"].enabled}
+    switched_off = move_job_policies(sets, find)
     multi = _merge(_default_plugins(version), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
     if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
@@ -301,30 +303,6 @@ def _profile(
                 hint="keep one",
             )
     return profile
-
-
-def _move_job_policies(sets: dict[str, PluginSet], find: Callable[[str], PluginClass]) -> dict[str, list[str]]:
-    """Enable job policies at ``jobs`` if they are named at a point that they had in earlier releases.
-
-    Returns, by plugin, the switches that are off because they took effect only at PostFilter, where it is not named.
-    """
-    complete = {find(entry.name).cls for point in ("multiPoint", "jobs", "postFilter") for entry in sets[point].enabled}
-    switched_off = {}
-    for point in ("preEnqueue", "queueSort", "preFilter", "place", "postFilter", "reserve", "postBind"):
-        for entry in sets[point].enabled:
-            plugin, own, jobs = find(entry.name), sets[point], sets["jobs"]
-            cls = plugin.cls
-            if not implements(cls, "jobs") or (implements(cls, point) and not had_point(cls, point)):
-                continue
-            if all(find(other.name).cls is not cls for other in jobs.enabled):
-                sets["jobs"] = PluginSet(enabled=(*jobs.enabled, entry), disabled=jobs.disabled)
-            if cls not in complete:
-                known = {camel(name) for name in getattr(getattr(cls, "Args", None), "model_fields", ())}
-                switched_off[plugin.name] = [name for name in getattr(cls, "post_filter_args", ()) if name in known]
-            if not implements(cls, point):
-                rest = tuple(other for other in own.enabled if other is not entry)
-                sets[point] = PluginSet(enabled=rest, disabled=own.disabled)
-    return switched_off
 
 
 def _check_job_stages(policies: Iterable[Enabled], where: str | None) -> set[str]:
