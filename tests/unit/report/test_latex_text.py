@@ -1,0 +1,37 @@
+"""Any text can be put into a LaTeX table."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from ksched.report.export.latex_text import UNICODE_MACRO, escape
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("a_b & 5%", r"a\_b \& 5\%"),
+        ("--flag", "-{}-flag"),
+        ("naïve façade", r"na\"{\i}ve fa\c{c}ade"),
+        ("e\N{COMBINING ACUTE ACCENT}", r"\'{e}"),
+        ("Łß", r"{\L}{\ss}"),
+        ("λ≤Ω, ά", r"$\lambda$$\leq$$\Omega$, $\acute{\alpha}$"),
+        ("最", r"\kschedchar{6700}{最}"),
+        ("two\n\nparagraphs", "two  paragraphs"),
+    ],
+)
+def test_text_is_escaped(text, expected):
+    assert escape(text) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("pdflatex"), reason="pdflatex is not on PATH")
+def test_every_character_compiles_without_packages(tmp_path):
+    characters = map(chr, [*range(0x530), *range(0x1E00, 0x2300), 0x6700, 0x1F680])
+    body = "\n\n".join(f"x{escape(character)}" for character in characters)
+    (tmp_path / "a.tex").write_text(
+        f"\\documentclass{{article}}{UNICODE_MACRO}\\begin{{document}}{body}\\end{{document}}", encoding="utf-8"
+    )
+    done = subprocess.run(["pdflatex", "-halt-on-error", "-draftmode", "a.tex"], cwd=tmp_path, capture_output=True)
+    assert done.returncode == 0, done.stdout[-1000:]
