@@ -113,10 +113,8 @@ def divergences(
         jobs: The number of processes that analyse workloads; 1 runs in this one.
 
     Returns:
-        One entry per policy and workload. ``help(ksched.inspection.divergence)`` lists the keys.
-
-    Raises:
-        InputError: The directory holds no results, or the baseline is unknown.
+        One entry per policy and workload. ``help(ksched.inspection.divergence)`` lists the keys. The list is empty
+        if the baseline has no finished run.
 
     Examples:
         >>> (entry,) = ksched.divergences("results/example")

@@ -50,7 +50,7 @@ def make_node(
         The node.
 
     Raises:
-        InputError: A quantity or taint is malformed.
+        InputError: A quantity is malformed.
 
     Examples:
         >>> ksched.testing.make_node("a", taints=["gpu:NoSchedule"]).spec.taints[0].effect

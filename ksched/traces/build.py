@@ -20,10 +20,25 @@ _ROUNDED = ("us", "bytes", "thousandths of a device")
 
 
 def table_of(schema: TableSchema, columns: Mapping[str, Any]) -> pa.Table:
-    """Build a table with the schema's Arrow types. NaN becomes null, and fractions of a byte or microsecond are
-    rounded.
+    """Build a table with the schema's Arrow types.
 
-    Numbers in a text column become text. Any other mismatch raises InputError with its column and row.
+    NaN becomes null, numbers in a text column become text, and fractions of a byte or microsecond are rounded.
+
+    Args:
+        schema: A table of ``ksched.traces.schema``, such as ``NODES``.
+        columns: Lists, or NumPy, pandas or Arrow arrays, by column name.
+
+    Returns:
+        The table, for :meth:`Trace.from_tables`.
+
+    Raises:
+        InputError: A column is unknown, the lengths differ, or a value does not fit its type.
+
+    Examples:
+        >>> from ksched.traces.build import table_of
+        >>> from ksched.traces.schema import NODES
+        >>> table_of(NODES, {"name": [7], "memory_b": [1.6]}).to_pylist()
+        [{'name': '7', 'memory_b': 2}]
     """
     names = [column.name for column in schema.columns]
     arrays = []

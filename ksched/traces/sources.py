@@ -123,7 +123,7 @@ def available_traces(data: Path | None = None) -> list[TraceSource]:
         The name, description and path of each trace, in a fixed order.
 
     Raises:
-        InputError: A manifest is damaged, or the data folder does not exist.
+        InputError: A manifest is damaged.
 
     Examples:
         >>> "quickstart" in [source.name for source in ksched.traces.available_traces()]

@@ -563,7 +563,7 @@ class Results:
             The rows, with the axes as leading columns, named as in :attr:`axis_columns`.
 
         Raises:
-            InputError: An axis, value or column is unknown, or no run has the table.
+            InputError: An axis or column is unknown, or no run has the table.
 
         Examples:
             >>> ksched.open_results("results/example").table("pods", ["node"], policy="pack").head(2)

@@ -118,10 +118,9 @@ def change(row: Mapping[str, Any], shown: Scale | None = None) -> str:
         if not math.isnan(low):
             floor = -100.0 if min(row["value"], row["baseline"]) >= 0 else -math.inf
             low, high = max(row["relative_lo"], floor), row["relative_hi"]
-    # A number printed as 0 would hide its sign. All three share one more decimal; only the small one gets further ones.
-    most = chosen.digits + 1
-    for value in (diff, low, high):
-        chosen = _resolving(chosen, value, most)
+    # A number printed as 0 would hide its sign. Decimals are shared, unless the smallest number needs several more.
+    smallest, middle, _ = sorted(abs(diff if math.isnan(value) else value) for value in (diff, low, high))
+    chosen = _resolving(_resolving(chosen, smallest, chosen.digits + 1), middle, 6)
     of_diff, of_low, of_high = (_resolving(chosen, value, 6) for value in (diff, low, high))
     text = f"{of_diff.signed(diff)}%" if relative else of_diff.difference(diff)
     return text if math.isnan(low) else f"{text} [{of_low.signed(low)}, {of_high.signed(high)}]"

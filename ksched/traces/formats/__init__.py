@@ -56,9 +56,21 @@ def trace_format(name: str) -> TraceFormat:
 
 
 def found_files(data: Path, *patterns: str) -> Iterator[Path]:
-    """Yield the files that match a glob pattern, preferring a gzipped file to its plain copy.
+    """Find the raw files of a data set.
 
-    ``data`` is such a file, or a folder that has them directly, in a subfolder or in ``traces/*/``.
+    Args:
+        data: One file, or a folder that has the files directly, in a subfolder or in ``traces/*/``.
+        *patterns: Glob patterns for their names.
+
+    Returns:
+        The matching files. A gzipped file hides its plain copy.
+
+    Examples:
+        >>> from pathlib import Path
+        >>> from ksched.traces.formats import found_files
+        >>> Path("tasks.csv").touch()
+        >>> [path.name for path in found_files(Path(), "*.csv")]
+        ['tasks.csv']
     """
     if data.is_file():
         if any(data.match(pattern) for pattern in patterns):

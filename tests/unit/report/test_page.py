@@ -108,6 +108,13 @@ def test_the_page_needs_no_network_and_is_small(written: Path) -> None:
     assert "@import" not in page and "default-src 'none'" in page
 
 
+def test_a_mark_is_explained_beside_the_tables_that_have_it(written: Path) -> None:
+    parts = (written / "report" / "index.html").read_text().partition("<script")[0].split("<details")
+    marked = ["†<small>" in part for part in parts]
+    assert any(marked) and not all(marked)
+    assert ["† policy vs baseline" in part for part in parts] == marked
+
+
 def test_the_page_says_what_a_reader_needs(written: Path) -> None:
     page = (written / "report" / "index.html").read_text().replace("\u00a0", " ")
     for text in [

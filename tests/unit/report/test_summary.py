@@ -55,6 +55,7 @@ CHANGES = [
     ("12.0 s higher", "+12.0 s [+1.0, +23.0]", fact(*WAIT, 12, 0, 1, 23, "worse")),
     ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", relative_lo=NAN)),
     ("80% lower", "−8.0 s [−11.0, +1.0]", fact(*WAIT, 2, 10, -11, 1, "undecided", relative_hi=-20)),
+    ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
     ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
 ]
 
