@@ -12,6 +12,8 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default, primary: indigo}
     - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: indigo}
 
+extra_css: [site.css]
+
 exclude_docs: |
   /tools/
 
@@ -30,9 +32,9 @@ plugins:
           paths: [.]
           options:
             extensions: [docs/tools/docstring_markup.py]
-            docstring_options: {warn_missing_types: false, returns_multiple_items: false, returns_named_value: false}
+            docstring_options: {warn_missing_types: false, returns_multiple_items: false}
             docstring_section_style: list
-            filters: public
+            filters: ["!^_", "^__call__$"]
             heading_level: 3
             line_length: 80
             members_order: source
