@@ -13,7 +13,7 @@ from typing import Any
 
 from markup import markdown_table
 
-from ksched.benchmark.suite import load_suite, shipped_scores
+from ksched.benchmark.suite import load_suite
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import points_of
 
@@ -64,14 +64,15 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
 
 
 def _scores() -> list[str]:
-    stored, columns = shipped_scores(), ["score", *load_suite().scored]
-    ranked = sorted(stored["policies"].items(), key=lambda item: -(item[1]["score"] or 0))
+    suite = load_suite().first_stage
+    columns = ["score", *suite.scored]
+    ranked = sorted(suite.scores().items(), key=lambda item: -(item[1]["score"] or 0))
     rows = [(name, *(f"{row[key]:.2f}" if row[key] else "less work" for key in columns)) for name, row in ranked]
     return [
         "## Benchmark scores",
-        f"Speed-up over the default profile on [benchmark suite {stored['version']}](../guides/benchmark.md); higher "
+        f"Speed-up over the default profile on [{suite.title}](../guides/benchmark.md); higher "
         "is better. Each is a mean over six draws, so small differences are noise. `python -m ksched.benchmark` "
-        "regenerates them, and `ksched benchmark NAME` scores any other policy.",
+        "regenerates them, and `ksched benchmark --stage quick NAME` scores any other policy.",
         markdown_table(["policy", *columns], rows),
     ]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.benchmark.scorecard import CANDIDATE, Measurements, Scorecard, measure
-from ksched.benchmark.suite import load_suite
+from ksched.benchmark.suite import LATEST, MAIN, Suite, load_suite
 from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.evaluation.run import label_of
@@ -16,6 +16,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import default_output, run_plans
+from ksched.experiments.time_limit import parse_time_limit
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 
 
@@ -23,63 +24,84 @@ def run_benchmark(
     policy: Any,
     *,
     name: str | None = None,
+    suite: int = LATEST,
+    stage: str = MAIN,
     scenarios: Sequence[str] = (),
+    time_limit: str | float | None = None,
     output: Path | str | None = None,
     data: Path | str | None = None,
     jobs: int | None = None,
     progress: bool = True,
 ) -> Scorecard:
-    """Run a policy and its baselines on the suite. Runs are cached in :func:`cache_folder`.
+    """Run a policy and its baselines on a benchmark suite. Runs are cached in $KSCHED_CACHE.
 
     Args:
         policy: A plugin (name, class or instance), a list of plugins, or a policy's short form.
         name: The policy's name in the scorecard.
+        suite: The version of the suite: 1 or 2.
+        stage: "main"; in suite 2 also "quick", a quarter of the size, or "held-out", with other draws.
         scenarios: The scenarios to run (default: all whose data is present).
-        output: The folder for each scenario's result directory (default: ``results/benchmark/<name>``).
+        time_limit: The wall-clock time after which a run fails, such as "30s".
+        output: The folder for each scenario's result directory (default: ``results/benchmark/<name>``, followed by
+            any stage but the main one).
         data: The folder of public traces (default: $KSCHED_DATA).
         jobs: The number of worker processes (default: one per CPU).
         progress: Whether to show progress and warnings.
 
+    Returns:
+        The scorecard.
+
     Raises:
-        InputError: The policy or a scenario is invalid, or a run failed.
+        InputError: An argument is invalid, or a run failed.
+
+    Examples:
+        >>> from ksched.benchmark import run_benchmark
+        >>> card = run_benchmark("BestFit", stage="quick", scenarios=["gangs"], jobs=1, progress=False)
+        >>> round(card.to_dict()["gangs.speedup"], 2)
+        1.1
     """
     check_no_plugin_import()
-    suite, name, data = load_suite(), name or label_of(policy), None if data is None else Path(data)
-    folder = Path(output) if output is not None else default_output("benchmark") / name
-    selected = suite.select(scenarios, data)
-    policies = {scenario: {**suite.baselines(scenario), CANDIDATE: policy} for scenario in selected}
-    measurements = run_scenarios(policies, folder, data=data, jobs=jobs, progress=progress)
-    missing = () if scenarios else tuple(scenario for scenario in suite.scenarios if scenario not in selected)
-    return Scorecard(name, CANDIDATE, measurements, folder, missing)
+    chosen, name, data = load_suite(suite, stage), name or label_of(policy), None if data is None else Path(data)
+    seconds = None if time_limit is None else parse_time_limit(time_limit)
+    usual = default_output("benchmark") / (name if stage == MAIN else f"{name}-{stage}")
+    folder, selected = usual if output is None else Path(output), chosen.select(scenarios, data)
+    policies = {scenario: {**chosen.baselines(scenario), CANDIDATE: policy} for scenario in selected}
+    measurements = run_scenarios(
+        chosen, policies, folder, data=data, jobs=jobs, progress=progress, time_limit_s=seconds
+    )
+    missing = () if scenarios else tuple(scenario for scenario in chosen.scenarios if scenario not in selected)
+    return Scorecard(name, CANDIDATE, measurements, folder, missing, chosen)
 
 
 def run_scenarios(
+    suite: Suite,
     policies: Mapping[str, Mapping[str, Any]],
     folder: Path,
     *,
     data: Path | None = None,
     jobs: int | None = None,
     progress: bool = True,
+    time_limit_s: float | None = None,
 ) -> dict[str, Measurements]:
     """Run and measure ``policies`` (scenario -> label -> policy), with a result directory per scenario."""
     inputs = Inputs(folder / INPUTS)
-    plans = {folder / name: plan_scenario(name, named, inputs, data) for name, named in policies.items()}
-    sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache_folder())
-    scenarios = load_suite().scenarios
-    return {name: measure(sweep.results, scenarios[name]) for name, sweep in zip(policies, sweeps, strict=True)}
+    plans = {folder / name: plan_scenario(suite, name, named, inputs, data) for name, named in policies.items()}
+    sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache_folder(), time_limit_s=time_limit_s)
+    return {name: measure(sweep.results, suite.scenarios[name]) for name, sweep in zip(policies, sweeps, strict=True)}
 
 
-def plan_scenario(name: str, policies: Mapping[str, Any], inputs: Inputs, data: Path | None = None) -> Plan:
+def plan_scenario(
+    suite: Suite, name: str, policies: Mapping[str, Any], inputs: Inputs, data: Path | None = None
+) -> Plan:
     """Plan the runs of labelled policies on one scenario."""
-    suite = load_suite()
     scenario = suite.scenarios[name]
     keys = {
         "name": f"benchmark-{name}",
-        "question": f"{scenario.description} (benchmark suite {suite.version}).",
+        "question": f"{scenario.description} ({suite.title}).",
         "axes": {"policy": {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}},
         "primary": [scenario.metric],
-        **merge(suite.common, scenario.experiment),
     }
+    keys = merge(keys, merge(suite.common, scenario.experiment))
     if (module := scenario.objective().function.__module__) == type(suite).__module__:
         keys["metrics"] = [f"{module}:{scenario.metric}"]
     return make_plan(inputs.experiment(keys, f"benchmark scenario {name}"), data=data)

@@ -13,15 +13,15 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.benchmark.suite import DEFAULT, Scenario, load_suite, shipped_scores
+from ksched.benchmark.suite import DEFAULT, Scenario, Suite, load_suite
 from ksched.report import statistics
 from ksched.report.analysis.collection import collect
 from ksched.report.analysis.comparison import SIGNIFICANT
 from ksched.report.analysis.estimates import Estimate, of_replay
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.work import WorkBySeed, shortfall
 from ksched.report.data.results import Results
-from ksched.report.data.windows import ALL_WINDOWS
 
 WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
 UNTESTED = "no CI"
@@ -95,47 +95,52 @@ def measure(results: Results, scenario: Scenario) -> Measurements:
     """Compute a scenario's metric for all its runs."""
     grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in results.axes["policy"] else DEFAULT})
     objective, policies = scenario.objective(), results.axes["policy"]
-    collected = collect(grid, {scenario.metric: objective}, diagnose=False)
-    for failure in collected.failures.values():
-        raise failure
-    (workload,) = grid.workloads
-
-    def value(policy: str, seed: str) -> float:
-        return collected.values[workload, seed, policy][scenario.metric].get("", math.nan)
-
-    values = {policy: [value(policy, seed) for seed, _ in grid.of(workload)] for policy in policies}
-    work = {policy: collected.work[policy, workload] for policy in policies if scenario.needs_equal_work}
+    (workload,), measured = grid.workloads, Values([objective])
+    measured.add(grid, per_window=[objective])
+    found = {policy: measured.replicates(Key(workload, policy, scenario.metric, "")) for policy in policies}
+    values = {policy: [found[policy].get(seed, math.nan) for seed, _ in grid.of(workload)] for policy in policies}
+    work = measured.work()[workload] if scenario.needs_equal_work else {}
     if not grid.continuous:
         return Measurements(values, work)
+    collected = collect(grid, {scenario.metric: objective}, diagnose=False)
     estimates = {
         policy: of_replay(grid, collected, objective, "", (policy, workload), _confidence(policies))
         for policy in grid.policies[1:]
     }
-    return Measurements(values, work, {policy: value(policy, ALL_WINDOWS) for policy in policies}, estimates)
+    whole = dict.fromkeys(policies, math.nan) | {key.policy: mean for key, mean in measured.means().items()}
+    return Measurements(values, work, whole, estimates)
 
 
-def overall_score(measurements: Mapping[str, Measurements], policy: str) -> float:
+def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:
     """Return the geometric mean speed-up over the default profile; NaN unless every generated scenario has one."""
-    speedups = [
-        measurements[name].speedup(policy) if name in measurements else math.nan for name in load_suite().scored
-    ]
+    speedups = [measurements[name].speedup(policy) if name in measurements else math.nan for name in suite.scored]
     return math.exp(np.log(speedups).mean())
 
 
 @dataclass(frozen=True, repr=False)
 class Scorecard:
-    """Where a policy wins and loses. ``directory`` has each scenario's results; ``missing`` scenarios had no data."""
+    """Where a policy wins and loses, as :func:`run_benchmark` returns it. Print it for a table.
+
+    Attributes:
+        name: The policy's name.
+        policy: Its label in the result directories.
+        measurements: The values of all policies, by scenario.
+        directory: The folder that has each scenario's result directory.
+        missing: The scenarios that were skipped for lack of their data.
+        suite: The suite, with its ``version`` and ``stage``.
+    """
 
     name: str
     policy: str
     measurements: Mapping[str, Measurements]
     directory: Path
     missing: tuple[str, ...] = ()
+    suite: Suite = field(default_factory=load_suite)
 
     @property
     def score(self) -> float:
         """The geometric mean speed-up over the default profile on the generated scenarios, or NaN."""
-        return overall_score(self.measurements, self.policy)
+        return overall_score(self.suite, self.measurements, self.policy)
 
     def to_dict(self) -> dict[str, float | str]:
         """Return ``combined_score``, and each scenario's speed-up over the default profile and its metric.
@@ -144,11 +149,11 @@ class Scorecard:
         is 0, with an ``error``, if the policy completed less work in any scenario.
         """
         speedups = {name: one.speedup(self.policy) for name, one in self.measurements.items()}
-        scored = [speedups[name] for name in load_suite().scored if name in speedups] or list(speedups.values())
+        scored = [speedups[name] for name in self.suite.scored if name in speedups] or list(speedups.values())
         found: dict[str, float | str] = {"combined_score": math.exp(np.log(scored).mean())}
         for name, speedup in speedups.items():
             if not math.isnan(speedup):
-                metric = load_suite().scenarios[name].metric
+                metric = self.suite.scenarios[name].metric
                 found |= {f"{name}.speedup": speedup, f"{name}.{metric}": self.measurements[name].mean(self.policy)}
         if behind := [name for name, speedup in speedups.items() if math.isnan(speedup)]:
             error = f"the policy completed less work than the default profile in: {', '.join(behind)}"
@@ -169,7 +174,7 @@ class Scorecard:
             speedup = math.nan if verdict == MORE_WORK else measured.speedup(self.policy, baseline)
             yield {
                 "scenario": scenario,
-                "metric": load_suite().scenarios[scenario].metric,
+                "metric": self.suite.scenarios[scenario].metric,
                 "baseline": baseline,
                 "value": measured.mean(self.policy),
                 "baseline_value": measured.mean(baseline),
@@ -182,7 +187,7 @@ class Scorecard:
             }
 
     def __repr__(self) -> str:
-        lines = [f"{self.name} on benchmark suite {load_suite().version}", "", *self._table(), "", *self._findings()]
+        lines = [f"{self.name} on {self.suite.title}", "", *self._table(), "", *self._findings()]
         lines += [
             "",
             "Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).",
@@ -213,10 +218,11 @@ class Scorecard:
             ("Loses to a baseline", lost),
         ):
             yield f"{title}: {', '.join(frame['scenario'][rows].unique()) or 'nowhere'}"
-        if not self.measurements.keys() >= set(load_suite().scored):
+        if not self.measurements.keys() >= set(self.suite.scored):
             yield "No score: it needs all generated scenarios."
         elif math.isnan(self.score):
             yield "No score: the policy completed less work than the default profile."
         else:
-            best, name = max((row["score"] or 0, name) for name, row in shipped_scores()["policies"].items())
+            name = self.suite.leader()
+            best = self.suite.scores()[name]["score"]
             yield f"Score: {self.score:.2f} (default 1.00; best shipped: {name} {best:.2f})"

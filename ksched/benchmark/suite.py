@@ -1,4 +1,4 @@
-"""The scenarios, metrics and baselines of the benchmark, read from suite.yaml and scores.json."""
+"""The scenarios, metrics and baselines of the benchmark, read from suite.yaml and the folder scores."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+from pydantic import Field
 
 from ksched.common.options import Options
 from ksched.documents import read_document, validated
@@ -22,7 +23,7 @@ from ksched.traces.sources import DATA_VARIABLE, data_folder
 
 DEFAULT = "default"
 FOLDER = Path(__file__).parent
-SCORES_FILE = FOLDER / "scores.json"
+LATEST, MAIN = 2, "main"
 URGENT_WEIGHT = 4
 
 
@@ -85,13 +86,60 @@ class Scenario(Options):
         return variant in trace_format(reader).variants(data_folder(data))
 
 
-class Suite(Options):
-    """The content of suite.yaml."""
+class Stage(Options):
+    """How a stage of a suite departs from the scenarios as they are written. ``public``: it has the public traces."""
 
-    version: int
+    common: dict[str, Any] = Field(default_factory=dict)
+    scale: int = 1
+    first_draw: int = 1
+    public: bool = True
+
+    def applied(self, scenario: Scenario) -> Scenario:
+        """Return a scenario with this stage's size and draws."""
+        if scenario.public_trace is not None:
+            return scenario
+        trace = scenario.experiment["trace"]
+        pools = [pool | {"count": pool["count"] * self.scale} for pool in trace["generate"]["pools"]]
+        generate = trace["generate"] | {"pods": trace["generate"]["pods"] * self.scale, "pools": pools}
+        last = self.first_draw + trace["replicates"]["draws"] - 1
+        keys = {"trace": trace | {"generate": generate, "replicates": {"draws": last}}}
+        seeds = {"axes": {"seed": list(range(self.first_draw, last + 1))}}
+        return scenario.model_copy(update={"experiment": scenario.experiment | keys | seeds})
+
+
+class Suite(Options):
+    """The content of suite.yaml, for one ``stage`` of one ``version``."""
+
+    version: int = LATEST
+    stage: str = MAIN
+    stages: dict[int, dict[str, Stage]]
     policies: dict[str, dict[str, Any]]
     common: dict[str, Any]
     scenarios: dict[str, Scenario]
+
+    @property
+    def title(self) -> str:
+        """Its name in scorecards and reports."""
+        return f"benchmark suite {self.version}" + ("" if self.stage == MAIN else f", {self.stage} stage")
+
+    @property
+    def first_stage(self) -> Suite:
+        """The smallest stage of this version, on which every shipped policy is scored."""
+        return load_suite(self.version, next(iter(self.stages[self.version])))
+
+    @property
+    def scores_file(self) -> Path:
+        """The file of :meth:`scores`."""
+        return FOLDER / "scores" / f"{self.version}-{self.stage}.json"
+
+    def scores(self) -> dict[str, dict[str, float | None]]:
+        """Read the ``score`` and the speed-up by scenario of shipped policies: in later stages, only of the leader."""
+        return dict(json.loads(self.scores_file.read_text(encoding="utf-8"))["policies"])
+
+    def leader(self) -> str:
+        """Return the shipped policy with the best score in the first stage."""
+        scores = self.first_stage.scores()
+        return max(scores, key=lambda name: scores[name]["score"] or 0)
 
     @property
     def shipped(self) -> dict[str, Any]:
@@ -109,13 +157,13 @@ class Suite(Options):
             raise InputError("there is no such folder", where=str(data), hint="give the folder of the public traces")
         for name in names:
             if name not in self.scenarios:
-                raise InputError(f"there is no scenario {name!r}", hint=f"choose from {', '.join(self.scenarios)}")
+                raise InputError(f"there is no scenario {name!r}", hint=f"{self.title} has {', '.join(self.scenarios)}")
         return [name for name, one in self.scenarios.items() if (name in names if names else one.is_available(data))]
 
     def baselines(self, scenario: str) -> dict[str, Any]:
-        """Return the default profile and, of each kind, the shipped policy with the best stored score, by name."""
+        """Return the default profile and, of each kind, the shipped policy that leads the first stage, by name."""
         chosen = {name: self.shipped[name] for name in (DEFAULT, *self.scenarios[scenario].baselines)}
-        scores = {name: row[scenario] for name, row in shipped_scores()["policies"].items() if row.get(scenario)}
+        scores = {name: score for name, row in self.first_stage.scores().items() if (score := row.get(scenario))}
         for policies in self.policies.values():
             if best := max((name for name in policies if name in scores), key=scores.__getitem__, default=None):
                 chosen[best] = policies[best]
@@ -123,11 +171,15 @@ class Suite(Options):
 
 
 @cache
-def load_suite() -> Suite:
-    """Read the suite."""
-    return validated(Suite, read_document(FOLDER / "suite.yaml", "benchmark suite"))
-
-
-def shipped_scores() -> dict[str, Any]:
-    """Read the suite's ``version`` and, under ``policies``, each one's speed-up by scenario and its ``score``."""
-    return dict(json.loads(SCORES_FILE.read_text(encoding="utf-8")))
+def load_suite(version: int = LATEST, stage: str = MAIN) -> Suite:
+    """Read a stage of a suite; raise InputError if there is none."""
+    written = validated(Suite, read_document(FOLDER / "suite.yaml", "benchmark suite"))
+    if version not in written.stages:
+        raise InputError(f"there is no suite {version!r}", hint=f"choose from {', '.join(map(str, written.stages))}")
+    if (changes := written.stages[version].get(stage)) is None:
+        raise InputError(f"suite {version} has no stage {stage!r}", hint=f"it has {', '.join(written.stages[version])}")
+    scenarios = {
+        name: changes.applied(one) for name, one in written.scenarios.items() if changes.public or not one.public_trace
+    }
+    common = written.common | changes.common
+    return written.model_copy(update={"version": version, "stage": stage, "common": common, "scenarios": scenarios})

@@ -1,6 +1,14 @@
-# The benchmark suite. After a change to `common` or `scenarios`, raise the version.
-# After any change, regenerate scores.json: python -m ksched.benchmark
-version: 2
+# The benchmark suites. Do not change `common` or `scenarios` for a released suite: add one to `stages` instead.
+# After a change to `policies`, regenerate the scores of the latest suite: python -m ksched.benchmark
+
+# The stages of each suite. `scale` multiplies the nodes and pods of the generated scenarios, and `common` is added below.
+stages:
+  1:
+    main: {}
+  2:
+    quick: {common: &restart {on_preemption: restart}, public: false}
+    main: {common: *restart, scale: 4}
+    held-out: {common: *restart, scale: 4, first_draw: 7, public: false}
 
 # Shipped policies, by kind. In each scenario, the best of each kind is a baseline.
 policies:
@@ -34,7 +42,6 @@ common:
     replay: {mode: timestamp, expand: workloads, decisions: none, estimates: {source: run-time, spread: 1.5}}
   faults:
     checkpoints: [{every: 5m, restart: 10s}]
-  on_preemption: restart
 
 scenarios:
   services:

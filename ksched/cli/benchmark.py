@@ -23,6 +23,13 @@ def benchmark(
     scenario: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="Run only this scenario; repeatable.")
     ] = None,
+    suite: Annotated[int, typer.Option(help="The version of the suite: 1 or 2.")] = 2,
+    stage: Annotated[
+        str, typer.Option(help="quick (a quarter of the size), main, or held-out (other draws).")
+    ] = "main",
+    time_limit: Annotated[
+        str | None, typer.Option(metavar="DURATION", help="Fail if a run takes longer than this, such as 30s.")
+    ] = None,
     output: Annotated[
         Path | None, typer.Option("-o", "--output", help="Folder for results.", show_default="results/benchmark/<name>")
     ] = None,
@@ -44,11 +51,19 @@ def benchmark(
     try:
         policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0]) | {"args": arguments}
         for reference in plugins:
-            if ".py:" in reference:
+            if ".py:" in reference and time_limit is None:  # these checks have no time limit
                 warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
         with exiting_on_interrupt():
             card = run_benchmark(
-                policy, name=label_of(plugins), scenarios=scenario or (), output=output, data=data, jobs=jobs
+                policy,
+                name=label_of(plugins),
+                suite=suite,
+                stage=stage,
+                time_limit=time_limit,
+                scenarios=scenario or (),
+                output=output,
+                data=data,
+                jobs=jobs,
             )
     except KschedError as error:
         if as_json:

@@ -38,6 +38,12 @@ class Evaluation:
 
     Attributes:
         sweep: The plan, and which runs were simulated (``sweep.result.done``) or reused (``sweep.result.kept``).
+
+    Examples:
+        >>> jobs = [{"job": name, "submit": 0, "run": 60, "cpu": 4, "mem_gb": 1} for name in "ab"]
+        >>> result = ksched.evaluate("BestFit", jobs, nodes=[{"name": "n", "cpu": 4, "mem_gb": 8}], progress=False)
+        >>> result.table("jobs", policy="BestFit")["jct_s"].tolist()
+        [60.0, 120.0]
     """
 
     def __init__(self, sweep: Sweep, metrics: Iterable[Metric | Function] = ()) -> None:
@@ -69,19 +75,37 @@ class Evaluation:
         return [note for one in self.sweep.plan.imports.values() for note in one.notes]
 
     def table(self, name: str, columns: Sequence[str] | None = None, **where: Any) -> pd.DataFrame:
-        """Return a result table (jobs, pods, nodes, ...) of all runs, or of some: ``table("jobs", policy="mine")``."""
+        """Return a result table (jobs, pods, nodes, ...) of all runs, or of some.
+
+        Args:
+            name: The table.
+            columns: The columns to read (default: all).
+            **where: Values of axes, such as ``policy="mine"``.
+
+        Returns:
+            The rows, with a column for each axis.
+
+        Raises:
+            InputError: There is no such table, column or axis.
+        """
         return self._results.table(name, columns, **where)
 
     def summary(self, metrics: Iterable[str] | str | None = None) -> pd.DataFrame:
         """Return one row per policy (and workload, if there are several) with each metric's mean over the seeds.
 
-        ``metrics`` defaults to the job balance, JCT, wait, makespan, allocation, and the primary and custom metrics.
-        Times are in seconds. A metric with parts has a column for each, such as ``allocation_mean.cpu``. Only these
-        metrics are computed. The windows of a replay are measured together; over other seeds, a percentile is the mean
+        Times are in seconds. The windows of a replay are measured together; over other seeds, a percentile is the mean
         of their percentiles.
 
-        ``attrs["less_work"]`` lists the rows of policies that did less work than another, if there are any. In a
-        replay with times, each also causes a warning.
+        Args:
+            metrics: The metrics to compute. The default is the job balance, JCT, wait, makespan, allocation, and the
+                primary and custom metrics. A metric with parts has a column for each, such as ``allocation_mean.cpu``.
+
+        Returns:
+            The table. ``attrs["less_work"]`` lists the rows of policies that did less work than another, if there are
+            any. In a replay with times, each also causes a warning.
+
+        Raises:
+            InputError: A metric is unknown.
         """
         import pandas as pd
 
@@ -119,13 +143,26 @@ class Evaluation:
         return table
 
     def plot(self, name: str, **options: Any) -> Any:
-        """Draw a figure of the report, such as "jct_cdf"; see :func:`ksched.report.plot` for names and options."""
+        """Draw a figure of the report.
+
+        Args:
+            name: The figure, such as "jct_cdf".
+            **options: As for :func:`ksched.report.plot`.
+
+        Returns:
+            What that function returns.
+        """
         return report.plot(self.comparison, name, **options)
 
     def report(self, directory: Path | str = "report", **options: Any) -> Path:
-        """Write the HTML report, its tables and its figures into ``directory``; return the path of ``index.html``.
+        """Write the HTML report, its tables and its figures.
 
-        ``options`` are those of :func:`ksched.report.write_report`.
+        Args:
+            directory: Where to write them.
+            **options: As for :func:`ksched.report.write_report`.
+
+        Returns:
+            The path of ``index.html``.
         """
         if not {"baseline", "metrics"} & options.keys():
             options["comparison"] = self.comparison
@@ -136,15 +173,41 @@ class Evaluation:
         return target / page.name
 
     def explain(self, pod: str, **selection: Any) -> Explanation:
-        """Explain a pod's placement in one run: ``explain("train-3", policy="mine")``."""
+        """Explain a pod's placement in one run.
+
+        Args:
+            pod: The name of a pod or a job.
+            **selection: The values of axes that select the run, such as ``policy="mine"``.
+
+        Returns:
+            The explanation, as of :func:`ksched.explain_run`.
+        """
         return ksched.explain_run(self._directory, pod, **selection)
 
     def life(self, pod: str, **selection: Any) -> Life:
-        """Build a pod's timeline in one run: ``life("train-3", policy="mine")``."""
+        """Build a pod's timeline in one run.
+
+        Args:
+            pod: The name of a pod or a job.
+            **selection: The values of axes that select the run, such as ``policy="mine"``.
+
+        Returns:
+            The timeline, as of :func:`ksched.life`.
+        """
         return ksched.life(self._directory, pod, **selection)
 
     def diff(self, a: str, b: str, *, count: int = 3, **axes: Any) -> RunDiff:
-        """Find and explain the first ``count`` decisions in which the policies ``a`` and ``b`` differ."""
+        """Find and explain the first decisions in which two policies differ.
+
+        Args:
+            a: The label of one policy.
+            b: That of the other.
+            count: The number of decisions.
+            **axes: The values of other axes that select the runs.
+
+        Returns:
+            The differences, as of :func:`ksched.diff`.
+        """
         return ksched.diff({"policy": a, **axes}, {"policy": b, **axes}, results=self._directory, count=count)
 
     def __fspath__(self) -> str:

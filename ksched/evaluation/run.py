@@ -38,10 +38,7 @@ def evaluate(
     progress: bool = True,
     **keys: Any,
 ) -> Evaluation:
-    """Run policies on a workload and compare them with the first one::
-
-        result = ksched.evaluate({"default": {}, "mine": MyPolicy}, jobs, nodes=nodes)
-        result.summary()
+    """Run policies on a workload and compare them with the first one.
 
     A repeated call simulates only the runs whose policy, workload or options changed.
 
@@ -60,8 +57,18 @@ def evaluate(
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
             a list or range.
 
+    Returns:
+        The results.
+
     Raises:
         InputError: An argument is invalid, or a run failed.
+
+    Examples:
+        >>> jobs = [{"submit": at, "run": 100, "cpu": cpu, "mem_gb": 1} for at, cpu in enumerate([2, 2, 4])]
+        >>> nodes = [{"name": name, "cpu": 4, "mem_gb": 16} for name in "ab"]
+        >>> result = ksched.evaluate(["default", "BestFit"], jobs, nodes=nodes, progress=False)
+        >>> result.summary("job_wait_mean")["job_wait_mean"].round(1).to_dict()
+        {'default': 32.7, 'BestFit': 0.0}
     """
     check_jobs(jobs, _CALLER)
     metrics = list(metrics)

@@ -19,6 +19,7 @@ from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import Silent, SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore
+from ksched.experiments.time_limit import limited
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.runs.simulation import simulate
 
@@ -160,19 +161,33 @@ def run_plan(
     return Sweep(store.root, plan, result)
 
 
-def run_plans(plans: Mapping[Path, Plan], *, jobs: int | None, progress: bool, cache: Path | None) -> list[Sweep]:
+def run_plans(
+    plans: Mapping[Path, Plan],
+    *,
+    jobs: int | None,
+    progress: bool,
+    cache: Path | None,
+    time_limit_s: float | None = None,
+) -> list[Sweep]:
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
     total = sum(len(plan.selected) for plan in plans.values())
     with make_executor(PROCESSES, jobs or default_jobs()) as workers, _watcher(total, progress) as watcher:
-        return [run_on(workers, plan, root, watcher, cache) for root, plan in plans.items()]
+        return [run_on(workers, plan, root, watcher, cache, time_limit_s) for root, plan in plans.items()]
 
 
 def run_on(
-    workers: Executor, plan: Plan, root: Path, watcher: Watcher | None = None, cache: Path | None = None
+    workers: Executor,
+    plan: Plan,
+    root: Path,
+    watcher: Watcher | None = None,
+    cache: Path | None = None,
+    time_limit_s: float | None = None,
 ) -> Sweep:
     """Run a plan on workers that are open already. Raise InputError if a run fails."""
     with _opened_store(plan, root, cache) as store:
-        result = run_all(plan.selected, store, simulate, workers, watcher or Silent(), is_open=True)
+        result = run_all(
+            plan.selected, store, limited(simulate, time_limit_s), workers, watcher or Silent(), is_open=True
+        )
     sweep = Sweep(store.root, plan, result)
     sweep.raise_failures()
     return sweep

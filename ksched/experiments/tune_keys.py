@@ -89,4 +89,7 @@ class TuneKeys(Options):
     together: int = Field(
         4, ge=1, description="trials per batch; larger batches use more processes, smaller ones adapt faster"
     )
+    time_limit: str | float | None = Field(
+        None, description="wall-clock time after which a training run fails, and with it its trial: `30s`"
+    )
     seed: int = Field(0, ge=0, description="random seed of the search")

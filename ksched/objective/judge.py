@@ -5,10 +5,14 @@ from __future__ import annotations
 import json
 import math
 import pickle
+from collections.abc import Iterable
+from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+from ksched.accounting.states import COMPLETED
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics
 from ksched.experiments.file import SEED, Experiment
@@ -22,8 +26,8 @@ from ksched.report.analysis import rules
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.work import rules_by_seed, shortfall
-from ksched.report.data.results import InMemoryRun, Results
+from ksched.report.analysis.work import first_shortfall, rules_by_seed
+from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
@@ -32,7 +36,7 @@ BASELINE, _CANDIDATE = "baseline", "candidate"
 
 
 class Judge:
-    """Holds the workloads and the baseline's work. :meth:`judge` changes it, so each call needs its own copy."""
+    """Holds the workloads and the baseline's work."""
 
     def __init__(self, problem: Problem) -> None:
         self._problem, self._inputs = problem, Inputs()
@@ -46,6 +50,7 @@ class Judge:
         self._values = Values({name: known[name] for name, _ in self._names}.values())
         self._values.add(self._simulate(experiment, BASELINE, keeps_traces=True))
         self._check_metric()
+        self._rules = {name: rules_by_seed(work) for name, work in self._values.work_by_policy()[BASELINE].items()}
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -69,7 +74,8 @@ class Judge:
                     raise InputError("an external scheduler cannot be a candidate", hint="use ksched.evaluate")
                 if keeps_traces:
                     keep_trace(planned.spec)
-                output = simulate(planned.spec, lambda done, total: None)
+                # The plugins have just been hashed, so they need not be checked for changes.
+                output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
         return Grid(results, {"policy": label})
@@ -79,33 +85,39 @@ class Judge:
         keys = self._problem.keys
         axes = {**keys["axes"], "policy": {_CANDIDATE: _unpack(candidate, folder)}}
         grid = self._simulate(self._inputs.experiment({**keys, "axes": axes}, _CANDIDATE), _CANDIDATE)
-        self._values.add(grid, per_window=[self._metric])
-        self._check_work(len(grid.workloads) > 1)
-        values: dict[str, float] = {}
-        for workload in grid.workloads:
-            key, reference = (Key(workload, policy, *self._names[0]) for policy in (_CANDIDATE, BASELINE))
-            own = self._values.by_seed.get(key, {})
-            if own.keys() != self._values.by_seed.get(reference, {}).keys():
-                raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
-            prefix = f"{workload}/" if len(grid.workloads) > 1 else ""
-            values |= {prefix + seed: value for seed, value in self._values.by_window.get(key, own).items()}
+        # Nobody can have done more than a candidate that completed everything.
+        is_complete = all(map(_completed_everything, _runs_of(grid)))
+        measured = deepcopy(self._values)
+        measured.add(grid, per_window=[self._metric], work=not is_complete)
+        self._check_fairness(grid, None if is_complete else measured)
+        if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
+            raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
+        values = {
+            f"{workload}/{seed}" if len(grid.workloads) > 1 else seed: value
+            for workload in grid.workloads
+            for seed, value in measured.replicates(Key(workload, _CANDIDATE, *self._names[0])).items()
+        }
         means: dict[str, list[float]] = {}
-        for key, mean in self._values.means().items():
+        for key, mean in measured.means().items():
             if key.policy == _CANDIDATE and {(key.metric, key.part), (key.metric, "")}.intersection(self._names):
                 means.setdefault(f"{key.metric}.{key.part}".removesuffix("."), []).append(mean)
         metrics = {name: fmean(each) for name, each in means.items()}
         return Outcome(metrics.get(".".join(self._names[0]).removesuffix("."), math.nan), None, metrics, values)
 
-    def _check_work(self, names_workload: bool) -> None:
-        for workload, work in self._values.work().items():
-            where = workload if names_workload else None
-            if (behind := shortfall(work[_CANDIDATE], work[BASELINE])) is not None:
-                raise InputError(
-                    f"the candidate did less work than the baseline: {behind}",
-                    where=where,
-                    hint="it must complete the jobs that the baseline completes; do not reject or hold a job for ever",
-                )
-            own, other = rules_by_seed(work[_CANDIDATE]), rules_by_seed(work[BASELINE])
+    def _check_fairness(self, grid: Grid, measured: Values | None) -> None:
+        """Raise InputError if the candidate did less work than the baseline, or did it under other rules."""
+        work = None if measured is None else measured.work_by_policy()
+        if work is not None and (behind := first_shortfall(work[_CANDIDATE], work[BASELINE])) is not None:
+            raise InputError(
+                f"the candidate did less work than the baseline: {behind[1]}",
+                where=behind[0] if len(grid.workloads) > 1 else None,
+                hint="it must complete the jobs that the baseline completes; do not reject or hold a job for ever",
+            )
+        for workload, other in self._rules.items():
+            if not other.victims and other.splits_gpu_shares is not False:
+                continue
+            own = rules.combined(rules.rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
+            where = workload if len(grid.workloads) > 1 else None
             if rules.preempt_differently(own, other):
                 raise InputError(f"the candidate and the baseline {rules.DIFFERENT_RULES}", where=where)
             if own.splits_gpu_shares and other.splits_gpu_shares is False:
@@ -114,6 +126,17 @@ class Judge:
                     where=where,
                     hint="add the plugin GpuShare to the candidate",
                 )
+
+
+def _runs_of(grid: Grid, workloads: Iterable[str] = ()) -> list[Run]:
+    """List the runs on some workloads or on all; the windows of a replay are one."""
+    groups = (group for workload in workloads or grid.workloads for group in grid.replays(workload, windows=False))
+    return [run for group in groups for runs in group.values() for run in runs.values()]
+
+
+def _completed_everything(run: Run) -> bool:
+    states = run.arrow("replicas", ["state"])["state"].unique().to_pylist()
+    return run.pending_time_meaningful and states == [COMPLETED]
 
 
 def _unpack(candidate: Candidate, folder: Path) -> Any:

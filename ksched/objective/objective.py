@@ -15,32 +15,27 @@ from typing import Any, Literal, Self
 
 import cloudpickle
 
-from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics, inline_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED
 from ksched.experiments.inline import Inputs
+from ksched.experiments.time_limit import parse_time_limit
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
 from ksched.report.analysis.primary import find_name
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
-from ksched.units import SECOND
 
 _SOURCE = "candidate.py"
-_MAX_TIME_LIMIT_S = 7 * 86_400
 _MAX_COPIED = 4
 _copied: dict[str, Workers] = {}
 """The workers of the objectives last unpickled here, since Dask and process pools send a copy with every task."""
 
 
 class Objective:
-    """A function from a candidate policy to an :class:`~ksched.objective.Outcome`::
-
-        objective = ksched.Objective(jobs, nodes=nodes, metric="job_completion_mean", time_limit="10s")
-        objective(MyPolicy).value
+    """A function from a candidate policy to an :class:`~ksched.objective.Outcome`.
 
     A candidate is a policy as :func:`ksched.evaluate` takes it, a Python file, or source text. It runs in a process of
     its own. One that fails, exceeds a limit or does less work than the baseline gets the worst value and an error text.
@@ -55,6 +50,8 @@ class Objective:
         holdout: The number of last seeds that only :attr:`held_out` uses.
         time_limit: The wall-clock time for all runs of a candidate.
         memory_limit: The memory that a candidate's runs may allocate (enforced on Linux).
+        isolate: Whether each candidate gets a new process. False is faster, for candidates that you trust to change no
+            global state: they share a process until one fails, as the policies of :func:`ksched.evaluate` do.
         data: The folder of public traces (default: $KSCHED_DATA).
         **keys: As for :func:`ksched.evaluate`.
 
@@ -65,6 +62,12 @@ class Objective:
 
     Raises:
         InputError: An argument is invalid, or the baseline failed.
+
+    Examples:
+        >>> jobs = [{"submit": 0, "run": 60, "cpu": 4, "mem_gb": 1}] * 2
+        >>> with ksched.Objective(jobs, nodes=[{"name": "a", "cpu": 4, "mem_gb": 8}], time_limit="1m") as objective:
+        ...     print(objective("BestFit").value, objective("NoSuchPlugin").value)
+        90.0 inf
     """
 
     def __init__(
@@ -78,6 +81,7 @@ class Objective:
         holdout: int = 0,
         time_limit: str | float = "10m",
         memory_limit: str | int = "4Gi",
+        isolate: bool = True,
         data: Path | str | None = None,
         **keys: Any,
     ) -> None:
@@ -87,7 +91,7 @@ class Objective:
             raise InputError("an objective has no 'policy'", where=CALLER, hint="call it with one, or pass baseline=")
         if not isinstance(metrics, Iterable):
             raise InputError("metrics= is a list of metrics", where=CALLER, hint="for none, pass metrics=[]")
-        time_limit_s, memory = _limits(time_limit, memory_limit)
+        time_limit_s, memory = parse_time_limit(time_limit, CALLER), _memory_limit(memory_limit)
         names, custom = _named([metric, *([metrics] if isinstance(metrics, str) else metrics)])
         functions = [one for one in custom if not isinstance(one, str)]
         keys = {"name": "objective", **keys}
@@ -122,6 +126,7 @@ class Objective:
                 import_path=tuple(map(os.path.abspath, sys.path)),
                 time_limit_s=time_limit_s,
                 memory_limit=memory,
+                isolate=isolate,
             )
         )
         self.notes = self._workers.start()
@@ -145,16 +150,29 @@ class Objective:
         return self._held_out
 
     def __call__(self, candidate: Any) -> Outcome:
-        """Evaluate one candidate."""
+        """Evaluate one candidate.
+
+        Args:
+            candidate: A policy, a Python file, or source text.
+
+        Returns:
+            Its outcome. A failure is reported there, not raised.
+        """
         return self.map([candidate], jobs=1)[0]
 
     def map(self, candidates: Iterable[Any], *, jobs: int | None = None, executor: str = PROCESSES) -> list[Outcome]:
-        """Evaluate candidates in parallel, and return their outcomes in the same order.
+        """Evaluate candidates in parallel.
 
         Args:
             candidates: The candidates.
             jobs: The number of worker processes (default: one per CPU).
             executor: "processes" or "dask://HOST:PORT". Dask workers need this process's temporary and working folders.
+
+        Returns:
+            An outcome for each candidate, in the same order.
+
+        Raises:
+            InputError: An argument is invalid. The failure of a candidate is reported in its outcome.
         """
         if isinstance(candidates, str | Mapping) or not isinstance(candidates, Iterable):
             raise InputError("map takes a list of candidates", where=CALLER, hint="for one, call objective(candidate)")
@@ -212,17 +230,14 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
-def _limits(time_limit: str | float, memory_limit: str | int) -> tuple[float, int]:
+def _memory_limit(limit: str | int) -> int:
     try:
-        seconds, size = (
-            parse_duration(str(time_limit), bare_seconds=True) / SECOND,
-            Quantity.parse(memory_limit).value(),
-        )
+        size = Quantity.parse(limit).value()
     except (TypeError, ValueError) as error:
-        raise InputError(str(error), where=CALLER, hint='write time_limit="10s", memory_limit="2Gi"') from None
-    if not 0 < seconds <= _MAX_TIME_LIMIT_S or size < 2**26:
-        raise InputError("expected a time limit above 0 and up to 7d, and a memory limit of 64Mi or more", where=CALLER)
-    return seconds, size
+        raise InputError(str(error), where=CALLER, hint='write memory_limit="2Gi"') from None
+    if size < 2**26:
+        raise InputError("expected a memory limit of 64Mi or more", where=CALLER)
+    return size
 
 
 def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[str | Metric]]:

@@ -43,6 +43,7 @@ class Problem:
     import_path: tuple[str, ...]
     time_limit_s: float
     memory_limit: int
+    isolate: bool
 
 
 @dataclass(frozen=True)

@@ -10,12 +10,13 @@ import sys
 import tempfile
 import traceback
 from contextlib import suppress
+from importlib import import_module
 from multiprocessing.connection import Connection, Pipe, wait
 from pathlib import Path
-from types import FrameType
 from typing import TYPE_CHECKING, NoReturn
 
 from ksched.errors import KschedError
+from ksched.experiments.time_limit import alarm, plugin_location, too_slow
 from ksched.objective.outcome import Candidate, Outcome, Problem
 
 if TYPE_CHECKING:
@@ -24,7 +25,8 @@ if TYPE_CHECKING:
 _GRACE_S = 1.0
 """Time for a candidate to say where it was when it reached the time limit."""
 _MAX_ERROR = 2000
-_PACKAGE = str(Path(__file__).parents[1]) + os.sep
+_MAX_SHARING = 100
+"""Candidates after which a shared process is replaced, since it keeps the modules of each."""
 
 
 def serve(client: Connection) -> None:
@@ -35,6 +37,7 @@ def serve(client: Connection) -> None:
     from ksched.experiments.worker_process import start_small
     from ksched.objective.judge import Judge
 
+    import_module("ksched.framework.configure.snapshots")  # once here, and not in every fork
     start_small()
     try:
         judge = Judge(problem)
@@ -44,49 +47,79 @@ def serve(client: Connection) -> None:
     gc.collect()
     gc.freeze()  # a collection in a child would copy every page
     client.send(judge.notes)
-    while (candidate := client.recv()) is not None:
-        with tempfile.TemporaryDirectory(prefix="ksched-", ignore_cleanup_errors=True) as scratch:
-            folder = Path(scratch).resolve()
-            answer = _in_child(judge, problem, candidate, folder, client)
-        client.send(answer.replace(f"{folder}{os.sep}", "")[:_MAX_ERROR] if isinstance(answer, str) else answer)
-
-
-def _in_child(judge: Judge, problem: Problem, candidate: Candidate, folder: Path, client: Connection) -> Outcome | str:
-    answers, answer_to = Pipe(duplex=False)
-    if (child := os.fork()) == 0:
-        client.close()
-        _judge(judge, problem, candidate, folder, answer_to)
-    answer_to.close()
-    answer: Outcome | str | None = None
+    child = _Child(judge, problem, client)
     try:
+        while (candidate := client.recv()) is not None:
+            with tempfile.TemporaryDirectory(prefix="ksched-", ignore_cleanup_errors=True) as scratch:
+                folder = Path(scratch).resolve()
+                answer = child.measure(candidate, folder)
+            client.send(answer.replace(f"{folder}{os.sep}", "")[:_MAX_ERROR] if isinstance(answer, str) else answer)
+    finally:
+        child.stop()
+
+
+class _Child:
+    """The fork in which candidates run. It ends with its candidate, unless the problem lets them share it."""
+
+    def __init__(self, judge: Judge, problem: Problem, client: Connection) -> None:
+        self._judge, self._problem, self._client = judge, problem, client
+        self._pid = self._served = 0
+
+    def measure(self, candidate: Candidate, folder: Path) -> Outcome | str:
+        """Return a candidate's outcome or error text. An error is always that of a fresh process."""
+        if not self._pid:
+            self._start()
+        answer: Outcome | str | None = None
         with suppress(OSError):
-            os.setpgid(child, child)
-        ready = wait([answers, client], problem.time_limit_s + _GRACE_S)
-        if client in ready:  # it sends nothing while it waits, except to stop
+            self._connection.send((candidate, folder))
+        ready = wait([self._connection, self._client], self._problem.time_limit_s + _GRACE_S)
+        if self._client in ready:  # it sends nothing while it waits, except to stop
             raise EOFError
         with suppress(EOFError, OSError):
-            answer = answers.recv() if ready else _too_slow(problem)
-    finally:
-        answers.close()
+            answer = self._connection.recv() if ready else too_slow(self._problem.time_limit_s)
+        self._served += 1
+        if isinstance(answer, Outcome):
+            if self._problem.isolate or self._served == _MAX_SHARING:
+                self.stop()
+            return answer
+        code = self.stop()
+        if self._served > 1:
+            return self.measure(candidate, folder)
+        return answer or (f"the candidate ended its process with exit code {code}" if code >= 0 else _crashed(-code))
+
+    def _start(self) -> None:
+        self._connection, theirs = Pipe()
+        if (pid := os.fork()) == 0:
+            self._client.close()
+            self._connection.close()
+            _measure_candidates(self._judge, self._problem, theirs)
+        self._pid, self._served = pid, 0
+        theirs.close()
         with suppress(OSError):
-            os.killpg(child, signal.SIGKILL)  # with any process that the candidate started
-        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-    if answer is not None:
-        return answer
-    return f"the candidate ended its process with exit code {code}" if code >= 0 else _crashed(-code)
+            os.setpgid(pid, pid)
+
+    def stop(self) -> int:
+        """Kill it, with any process that a candidate started, and return its exit code."""
+        pid, self._pid = self._pid, 0
+        if not pid:
+            return 0
+        self._connection.close()
+        with suppress(OSError):
+            os.killpg(pid, signal.SIGKILL)
+        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 
 
-def _judge(judge: Judge, problem: Problem, candidate: Candidate, folder: Path, answer_to: Connection) -> NoReturn:
-    def answer(value: Outcome | str) -> NoReturn:
+def _measure_candidates(judge: Judge, problem: Problem, server: Connection) -> NoReturn:
+    def answer(value: Outcome | str) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
         for stream in (sys.stdout, sys.stderr):
             with suppress(Exception):
                 stream.flush()
-        answer_to.send(value)
-        os._exit(0)
+        server.send(value)
 
-    def time_out(number: int, frame: FrameType | None) -> None:
-        answer(_too_slow(problem) + _innermost_own(traceback.extract_stack(frame)))
+    def fail(message: str) -> NoReturn:
+        answer(message)
+        os._exit(0)
 
     try:
         from ksched.experiments.worker import describe
@@ -94,15 +127,15 @@ def _judge(judge: Judge, problem: Problem, candidate: Candidate, folder: Path, a
         os.setpgid(0, 0)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         _limit_memory(problem.memory_limit)
-        signal.signal(signal.SIGALRM, time_out)
-        signal.setitimer(signal.ITIMER_REAL, problem.time_limit_s)
-        try:
-            answer(judge.judge(candidate, folder))
-        except BaseException as error:
-            if isinstance(error, MemoryError) or isinstance(error.__cause__, MemoryError):
-                place = _innermost_own(traceback.extract_tb((error.__cause__ or error).__traceback__))
-                answer(f"the candidate exceeded the memory limit of {problem.memory_limit / 2**20:,.0f} MiB{place}")
-            answer(describe(error))
+        while task := server.recv():
+            try:
+                with alarm(problem.time_limit_s, fail):
+                    answer(judge.judge(*task))
+            except BaseException as error:
+                if isinstance(error, MemoryError) or isinstance(error.__cause__, MemoryError):
+                    place = plugin_location(traceback.extract_tb((error.__cause__ or error).__traceback__))
+                    fail(f"the candidate exceeded the memory limit of {problem.memory_limit / 2**20:,.0f} MiB{place}")
+                fail(describe(error))
     finally:
         os._exit(1)
 
@@ -114,20 +147,9 @@ def _limit_memory(size: int) -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (used + size, used + size))
 
 
-def _too_slow(problem: Problem) -> str:
-    return f"the candidate exceeded the time limit of {problem.time_limit_s:g} s"
-
-
 def _crashed(number: int) -> str:
     cause = ", which may mean that the machine ran out of memory" if number == signal.SIGKILL else ""
     return f"the candidate's process was ended by signal {number} ({signal.strsignal(number)}){cause}"
-
-
-def _innermost_own(frames: traceback.StackSummary) -> str:
-    """Locate the innermost frame of the code that ksched called last; nothing if it was in ksched itself."""
-    last = max((index for index, frame in enumerate(frames) if frame.filename.startswith(_PACKAGE)), default=-1)
-    called = [frame for frame in frames[last + 1 :] if frame.filename == frames[last + 1].filename]
-    return f" in {called[-1].name} ({Path(called[-1].filename).name}:{called[-1].lineno})" if called else ""
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ import optuna
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
-from ksched.report.analysis.work import WorkBySeed, shortfall
+from ksched.report.analysis.work import WorkBySeed, first_shortfall
 from ksched.report.metrics.registry import Metric
 
 _DIGITS = 4
@@ -37,11 +37,6 @@ class Trial:
     differences: tuple[float, ...]
     less_work: bool = False
     work: Mapping[str, WorkBySeed] = field(default_factory=dict, repr=False)
-
-
-def did_less(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> bool:
-    """Test whether a policy did less work than another on some workload."""
-    return any(shortfall(work, other.get(workload, {})) for workload, work in mine.items())
 
 
 Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]
@@ -97,7 +92,7 @@ class Search:
         front: list[Trial] = []
         for trial in ranked:
             beaten = any(all(map(operator.le, self._losses(one), self._losses(trial))) for one in front)
-            if not beaten and not any(did_less(trial.work, rival.work) for rival in rivals):
+            if not beaten and not any(first_shortfall(trial.work, rival.work) for rival in rivals):
                 front.append(trial)
         return sorted(front, key=lambda trial: trial.number)
 

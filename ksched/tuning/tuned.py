@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
@@ -16,13 +17,16 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, default_output, run_plan
+from ksched.experiments.time_limit import limited, parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.report.analysis.comparison import pairs_and_work
+from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key, find_name
+from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.simulation import simulate
-from ksched.tuning.candidates import Values, check_train, for_search, searched_policy, with_candidates
+from ksched.tuning.candidates import check_train, for_search, searched_policy, with_candidates
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -95,11 +99,33 @@ def tune(
 
     The search uses only the seeds and traces under ``train`` and stores its runs in ``<output>-search``. The tuned
     policy then runs with the other policies on the experiment's own seeds and traces. Finished runs are reused.
-    ``data``, ``jobs`` and ``executor`` are as in :func:`run_experiment`.
 
     Args:
+        experiment: The experiment file.
         output: The result directory of the evaluation (default: ``results/<name>``).
         trials: The number of trials, overriding the file's.
+        data: The folder of public traces (default: $KSCHED_DATA).
+        jobs: The number of worker processes (default: one per CPU).
+        executor: "processes" or "dask://HOST:PORT".
+        progress: Called after each batch of trials.
+
+    Returns:
+        The best values, all trials, and the evaluation runs.
+
+    Raises:
+        InputError: The file is invalid, Optuna is not installed, or no trial has a usable result.
+
+    Examples:
+        >>> from pathlib import Path
+        >>> _ = Path("tuned.yaml").write_text('''
+        ... name: tuned
+        ... baseline: {policy: default}
+        ... axes: {policy: {default: {}, mix: {score: {BestFit: "${weight}", NodeResourcesFit: 1}}}, seed: [1]}
+        ... trace: {generate: {nodes: 6, pods: 20}, replicates: {draws: 2}}
+        ... tune: {arguments: {weight: {from: 0, to: 5}}, goal: job_wait_mean, train: {seed: [2]}, trials: 2}
+        ... ''')
+        >>> ksched.tune("tuned.yaml", jobs=1).trials["trial"].tolist()
+        ['trial-000', 'trial-001']
     """
     return _Tuning(load_experiment(experiment), output, trials, data, jobs, executor).run(progress)
 
@@ -129,11 +155,15 @@ class _Tuning:
         self.data = None if data is None else Path(data)
         self.jobs = jobs or default_jobs()
         self.executor = executor
+        limit, where = self.keys.time_limit, experiment.document.where(("tune", "time_limit"))
+        self.time_limit_s = None if limit is None else parse_time_limit(limit, where)
+        if limit is not None and executor != PROCESSES:
+            raise InputError("Dask workers cannot enforce a time limit", where=where, hint="use ksched.Objective")
         self.policy = searched_policy(experiment)
         check_train(experiment)
         self.metrics, self.goals = _goals(experiment, self.keys)
         self.remarks = self._check()
-        self._candidates: dict[str, Values] = {}
+        self._candidates: dict[str, Mapping[str, Any]] = {}
 
     def _check(self) -> tuple[str, ...]:
         """Plan with extreme values in the file as it is written, so that InputError names the line of a mistake."""
@@ -207,30 +237,25 @@ class _Tuning:
 
     def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:
         """Run the trials that are not finished, and compare each with the baseline."""
-        from ksched.tuning.search import Trial, did_less
+        from ksched.tuning.search import Trial
 
         candidates = {_name(number): values for number, values in asked}
         self._candidates |= candidates
         plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data)
         store = self._store(plan)
-        run_all(plan.selected, store, simulate, executor, is_open=True)
+        run_all(plan.selected, store, limited(simulate, self.time_limit_s), executor, is_open=True)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
             return [Trial(number, values, (math.nan,) * len(self.goals)) for number, values in asked]
         results = open_results(self.directory)
-        pairs, work = pairs_and_work(results, {name: self.metrics[name] for name, _ in self.goals})
-        found = []
+        baseline = self.experiment.baseline["policy"]
+        measured = Values({name: self.metrics[name] for name, _ in self.goals}.values())
+        measured.add(Grid(results, {"policy": baseline}))
+        work, found = measured.work_by_policy(), []
         for number, values in asked:
             name = _name(number)
-            differences = []
-            for metric, part in self.goals:
-                rows = pairs[(pairs["policy"] == name) & (pairs["metric"] == metric) & (pairs["part"] == part)]
-                # One run without a result makes the trial one without, so that all are over the same runs.
-                differences.append(float(rows["diff"].mean(skipna=False)) if len(rows) else math.nan)
-            mine, baseline = (
-                {workload: done for (policy, workload), done in work.items() if policy == side}
-                for side in (name, self.experiment.baseline["policy"])
-            )
-            found.append(Trial(number, values, tuple(differences), did_less(mine, baseline), mine))
+            differences = tuple(fmean(measured.differences(name, baseline, *goal) or [math.nan]) for goal in self.goals)
+            less_work = first_shortfall(work[name], work[baseline]) is not None
+            found.append(Trial(number, values, differences, less_work, work[name]))
         return found
 
     def _store(self, plan: Plan) -> ResultStore:

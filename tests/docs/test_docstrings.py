@@ -21,7 +21,6 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = "".join(path.read_text("utf-8") for path in sorted(ROOT.glob("docs/api/*.md")))
 DOCUMENTED = {name: pkgutil.resolve_name(name) for name in re.findall(r"^::: (\S+)", PAGES, re.MULTILINE)}
 FUNCTIONS = [name for name, value in DOCUMENTED.items() if inspect.isfunction(value)]
-FUNCTIONS = [name for name in FUNCTIONS if name.split(".")[1] not in ("evaluate", "tune", "benchmark")]
 ASSUMED = {"ksched": ksched, "np": np, "stats": statistics}
 """The imports that the reference tells its readers to make."""
 

@@ -339,14 +339,6 @@ def pairs_and_estimates(
     return pairs, _estimates(grid, known, pairs, collected)
 
 
-def pairs_and_work(
-    results: Results, known: Mapping[str, Metric]
-) -> tuple[pd.DataFrame, Mapping[tuple[str, str], WorkBySeed]]:
-    """Return the pairs of some metrics, the windows of a replay as one pair, and ``Comparison.work``."""
-    grid, collected = _collected(results, known)
-    return _pairs(grid, known, _parts(collected, known), collected, pooled=True), collected.work
-
-
 def _collected(results: Results, known: Mapping[str, Metric]) -> tuple[Grid, Collected]:
     grid = Grid(results, baseline_of(results, None))
     collected = collect(grid, known, diagnose=False)

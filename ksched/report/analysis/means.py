@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from statistics import fmean
 from typing import NamedTuple
@@ -36,8 +37,8 @@ class Values:
         self._metrics = list(metrics)
         self._meters: dict[tuple[str, str], WorkMeter] = {}
 
-    def add(self, grid: Grid, *, per_window: Iterable[Metric] = ()) -> None:
-        """Measure the runs of a grid. Raise PluginError if a metric fails."""
+    def add(self, grid: Grid, *, per_window: Iterable[Metric] = (), work: bool = True) -> None:
+        """Measure the runs of a grid, with or without their ``work``. Raise PluginError if a metric fails."""
         per_window = list(per_window)
         for workload in grid.workloads:
             windows = grid.of(workload) if per_window and workload in grid.continuous else []
@@ -50,7 +51,25 @@ class Values:
                     for window, cells in windows:
                         for name, value in _defined(per_window, tables.of_window(cells[policy])):
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
-                    self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
+                    if work:
+                        self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
+
+    def replicates(self, key: Key) -> dict[str, float]:
+        """Return the defined values of each draw or seed, or of each window if they were asked for."""
+        return self.by_window.get(key, self.by_seed.get(key, {}))
+
+    def differences(self, policy: str, baseline: str, metric: str, part: str) -> list[float]:
+        """Return policy minus baseline by workload and seed; nothing unless both have values on the same ones."""
+        own, other = (
+            {
+                (key.workload, seed): value
+                for key, values in self.by_seed.items()
+                if key[1:] == (side, metric, part)
+                for seed, value in values.items()
+            }
+            for side in (policy, baseline)
+        )
+        return [own[pair] - other[pair] for pair in own] if own.keys() == other.keys() else []
 
     def means(self) -> dict[Key, float]:
         """Return the ``mean`` column of ``Comparison.summary``."""
@@ -63,6 +82,14 @@ class Values:
             for policy, done in meter.measure().items():
                 work.setdefault(workload, {}).setdefault(policy, {})[seed] = done
         return work
+
+    def work_by_policy(self) -> defaultdict[str, dict[str, dict[str, Work]]]:
+        """Return policy -> workload -> seed -> the work done."""
+        found: defaultdict[str, dict[str, dict[str, Work]]] = defaultdict(dict)
+        for workload, policies in self.work().items():
+            for policy, done in policies.items():
+                found[policy][workload] = done
+        return found
 
     def shortfalls(self) -> Iterator[tuple[str, str, str, Shortfall]]:
         """Yield (workload, policy, other policy, shortfall) for each policy that did less work than some other."""

@@ -93,6 +93,12 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
     return None
 
 
+def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Shortfall] | None:
+    """Return the first workload on which a policy did less work than another, with the shortfall."""
+    behind = ((workload, shortfall(work, other.get(workload, {}))) for workload, work in mine.items())
+    return next(((workload, found) for workload, found in behind if found is not None), None)
+
+
 def rules_by_seed(work: WorkBySeed) -> Rules:
     """Return the rules under which a policy ran, over all its seeds."""
     return combined(run.rules for run in work.values())

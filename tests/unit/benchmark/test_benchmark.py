@@ -9,7 +9,7 @@ import pytest
 from ksched.benchmark import Scorecard, run_benchmark
 from ksched.benchmark.run import plan_scenario
 from ksched.benchmark.scorecard import Measurements
-from ksched.benchmark.suite import load_suite, shipped_scores
+from ksched.benchmark.suite import Suite, load_suite
 from ksched.errors import InputError
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inline import Inputs
@@ -18,6 +18,7 @@ from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.work import Work
 
 SUITE = load_suite()
+STAGES = [load_suite(version, stage) for version, stages in SUITE.stages.items() for stage in stages]
 
 
 def card(values, work=1.0):
@@ -59,12 +60,20 @@ def test_a_public_trace_is_judged_by_its_whole_replay():
     assert (row["speedup"], row["value"], row["verdict"]) == (100 / 212.5, 212.5, "no CI")
 
 
-def test_stored_scores_cover_the_suite():
-    stored = shipped_scores()
-    assert (stored["version"], list(stored["policies"])) == (SUITE.version, list(SUITE.shipped))
-    for name in SUITE.scored:
-        scores = {policy: row[name] or 0 for policy, row in stored["policies"].items()}
-        assert max(scores[policy] for policy in SUITE.baselines(name)) == max(scores.values())
+@pytest.mark.parametrize("suite", STAGES, ids=lambda suite: suite.title)
+def test_stored_scores_cover_the_suite(suite):
+    first = suite.first_stage.scores()
+    assert list(first) == list(SUITE.shipped) or suite.version < SUITE.version
+    assert list(suite.scores()[suite.leader()]) == ["score", *suite.scored]
+    for name in suite.scored:
+        scores = {policy: row[name] or 0 for policy, row in first.items()}
+        assert max(scores[policy] for policy in suite.baselines(name)) == max(scores.values())
+
+
+def test_suite_1_keeps_its_released_scores():
+    assert sha256(load_suite(1).scores_file.read_text())[:12] == "2be465ecf37a"
+    with pytest.raises(InputError, match="no stage 'quick'"):
+        run_benchmark("BestFit", suite=1, stage="quick")
 
 
 def test_public_traces_are_skipped_without_their_files(tmp_path):
@@ -75,10 +84,29 @@ def test_public_traces_are_skipped_without_their_files(tmp_path):
 
 @pytest.mark.slow
 def test_changed_workloads_need_a_new_version():
-    plans = [plan_scenario(name, {"default": {}}, Inputs()) for name in SUITE.scored]
-    traces = [spec.trace["content_hash"] for plan in plans for spec in plan.selected]
-    scenarios = [(scenario.metric, scenario.experiment) for scenario in SUITE.scenarios.values()]
-    assert (SUITE.version, sha256(canonical_json([traces, SUITE.common, scenarios]))[:12]) == (2, "522ee814b641")
+    def traces(suite, names):
+        plans = [plan_scenario(suite, name, {"default": {}}, Inputs()) for name in names]
+        return [spec.trace["content_hash"] for plan in plans for spec in plan.selected]
+
+    written = [(suite.common, [(one.metric, one.experiment) for one in suite.scenarios.values()]) for suite in STAGES]
+    assert sha256(canonical_json([traces(SUITE.first_stage, SUITE.scored), written]))[:12] == "ba9760d90839"
+    main, held_out = (traces(load_suite(2, stage), ["gangs"]) for stage in ("main", "held-out"))
+    assert len({*main, *held_out}) == 12
+
+
+@pytest.mark.slow
+def test_a_time_limit_ends_a_policy_that_loops(tmp_path, monkeypatch):
+    class Loops:
+        name = "Loops"
+
+        def score(self, cycle, pod, nodes):
+            while True:
+                pass
+
+    monkeypatch.setattr(Suite, "baselines", lambda suite, scenario: {})
+    monkeypatch.setitem(SUITE.first_stage.scenarios["gangs"].experiment, "axes", {"seed": [1]})
+    with pytest.raises(InputError, match="time limit of 1 s"):
+        run_benchmark(Loops, stage="quick", scenarios=["gangs"], time_limit=1, output=tmp_path, jobs=1, progress=False)
 
 
 @pytest.mark.slow
@@ -90,9 +118,9 @@ def test_stored_scores_reproduce_and_baselines_are_cached(tmp_path, monkeypatch)
             return {"too large": nodes.allocatable("cpu") > 0} if pod.request("cpu") > 20_000 else None
 
     monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
-    options = {"scenarios": ["shared-gpus"], "jobs": 1, "progress": False}
+    options = {"stage": "quick", "scenarios": ["shared-gpus"], "jobs": 1, "progress": False}
     first = run_benchmark("FirstFit", output=tmp_path / "a", **options)
-    assert round(first.frame["speedup"][0], 3) == shipped_scores()["policies"]["FirstFit"]["shared-gpus"]
+    assert round(first.frame["speedup"][0], 3) == SUITE.first_stage.scores()["FirstFit"]["shared-gpus"]
     second = run_benchmark(RefuseLarge, output=tmp_path / "b", **options)
     assert set(second.frame["verdict"]) == {"less work"}
     assert len(list(second.directory.glob("*/timing/*"))) == 6  # only simulated runs are timed

@@ -216,3 +216,17 @@ def test_the_notes_of_the_import_are_shown(capsys):
     with ksched.Objective(JOBS.assign(colour="red"), nodes=NODES) as objective:
         assert any("colour" in note for note in objective.notes)
     assert "colour" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_without_isolation_values_are_the_same_and_no_error_is_inherited(objective, tmp_path):
+    pids = tmp_path / "pids"
+    packs = source(f"print(os.getpid(), file=open({str(pids)!r}, 'a')); {PACKS}")
+    spoils = source(f"np.spoiled = True; {PACKS}")
+    suffers = source(f"assert not hasattr(np, 'spoiled'); {PACKS}")
+    candidates = [packs, "FirstFit", packs, Picky, spoils, suffers, source("os._exit(3)"), None]
+    with ksched.Objective(JOBS, nodes=NODES, isolate=False) as shared:
+        outcomes = shared.map(candidates, jobs=1)
+    assert len(set(pids.read_text().split())) == 1
+    assert outcomes == objective.map(candidates, jobs=1)
+    assert [number for number, outcome in enumerate(outcomes) if outcome.error] == [3, 6]

@@ -122,3 +122,36 @@ def test_a_mistake_is_named_with_its_line_before_anything_runs(
 def test_an_ordinary_run_takes_the_values_to_begin_with(folder: Path) -> None:
     sweep = ksched.run_experiment(written(folder), folder / "plain", jobs=1, progress=False)
     assert len(sweep.result.done) == 2
+
+
+LOOPS = """
+from ksched_plugins.plugin_args import PluginArgs
+
+class Loops:
+    name = "Loops"
+
+    class Args(PluginArgs):
+        loops: int
+
+    def __init__(self, args):
+        self.loops = args.loops
+
+    def score(self, cycle, pod, nodes):
+        while self.loops == 99:
+            pass
+        return 0 * nodes.free("cpu")
+"""
+
+
+@pytest.mark.slow
+def test_a_trial_that_exceeds_the_time_limit_has_no_result(folder: Path) -> None:
+    (folder / "loops.py").write_text(LOOPS)
+    path = written(folder, arguments={"loops": {"from": 0, "to": 99, "start": 99}}, time_limit="2s", trials=2)
+    keys = yaml.safe_load(path.read_text())
+    keys["axes"]["policy"]["mix"] = {"score": {"loops.py:Loops": 1}, "args": {"Loops": {"loops": "${loops}"}}}
+    path.write_text(yaml.safe_dump(keys, sort_keys=False))
+    tuned = ksched.tune(path, folder / "limited", jobs=1)
+    assert tuned.trials["pending_mean"].isna().tolist() == [True, False]
+    assert tuned.best == ({"loops": tuned.trials["loops"][1]},)
+    with pytest.raises(InputError, match="Dask"):
+        ksched.tune(path, folder / "limited", executor="dask://localhost:1")
