@@ -145,4 +145,5 @@ def _observe(plan: JobPlan, jobs: JobTable, shares: FloatArray, rows: IntArray, 
 def _unit_shares(resources: tuple[str, ...], nodes: NodeView) -> FloatArray:
     """Return the share of the cluster's cpu, memory and GPUs that a unit of each resource is."""
     total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
-    return np.array([[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in resources]) / total
+    units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in resources]
+    return np.asarray(np.array(units) / total)

@@ -76,7 +76,8 @@ def make(
     """
     if action not in ("node", "job"):
         raise InputError(f'action={action!r}: expected "node" or "job"', where=CALLER)
-    sizes = {name: size for name, size in (("candidates", candidates), ("window", window)) if size is not None}
+    given = {"candidates": candidates, "window": window}
+    sizes: dict[str, Any] = {name: size for name, size in given.items() if size is not None}
     if (other := "window" if action == "node" else "candidates") in sizes:
         raise InputError(f"{other}= does not apply to action={action!r}", where=CALLER)
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
