@@ -56,6 +56,10 @@ REGRESSIONS = {
         "infeasible_job priorities bare_pods kubernetes_1_35 kueue reclaim karpenter checkpoints",
     ),
     "a victim was replaced before its binding": (1251, "priorities bare_pods schedulers checkpoints node_loss"),
+    "Jobs are synced in the order of their bindings, for rows as for objects": (
+        1905,
+        "direct crowd gangs services priorities urgent_jobs short_times required_rack batches checkpoints backlog",
+    ),
     "a reboot clears memory pressure": (
         1158,
         "replicas gangs gpu_sharing priorities coscheduling sjf packing reclaim etcd_latency memory_pressure "

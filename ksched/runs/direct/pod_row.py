@@ -129,6 +129,8 @@ class PodRow(PodView):
         self.node_name, self.started_ns, self._pod = node, now, None
         if annotations:
             self.annotations = {**self.annotations, **annotations}
+        if (job := self.submission.job) is not None:
+            job.controller.note_event(job)  # in the order of the bindings, which orders the syncs that follow
 
     def __reduce__(self) -> tuple[Any, ...]:
         return PodView, (self.pod,)  # a copy must not take the whole run along

@@ -150,8 +150,6 @@ class Rows:
         ledger.executing += 1
         for listener in ledger.on_change:
             listener()
-        if submission.job is not None:
-            self._jobs.note_event(submission.job)
         run_ns = submission.arrival.run_ns[row.position] or 0
         row.exit = self._kernel.call_at(now + run_ns + self._overhead, self._exit, row, priority=END)
 
