@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, Protocol, TypeVar, overload
 
 import numpy as np
@@ -238,10 +239,10 @@ class Cycle:
         return np.random.Generator(np.random.PCG64(self._key()))
 
 
-def first_tie_breaks(seed: int, pods: Sequence[tuple[str, int]]) -> list[int]:
-    """Return ``cycle.tie_break()`` for the first attempt of each pod, given as (workload, index)."""
-    workloads = np.array([randomness.text_key(workload) for workload, _ in pods], dtype=np.uint64)
-    indexes = np.array([index for _, index in pods], dtype=np.uint64)
+def first_tie_breaks(seed: int, names: Sequence[str], numbers: Sequence[Sequence[int]]) -> list[int]:
+    """Return ``cycle.tie_break()`` for the first attempts of some pods, given their ``numbers`` within workloads."""
+    workloads = np.fromiter(map(randomness.text_key, names), np.uint64).repeat(list(map(len, numbers)))
+    indexes = np.fromiter(chain.from_iterable(numbers), np.uint64)
     draws: list[int] = randomness.extended_many(
         randomness.stream_of(seed, SELECT_HOST), workloads, indexes, 0, 1, 0
     ).tolist()

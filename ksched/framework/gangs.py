@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Set
 from dataclasses import dataclass, field
+from operator import attrgetter
 
 from ksched.objects import Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
@@ -18,6 +19,7 @@ _Key = tuple[str, str | None]
 """The namespace and name of a gang."""
 _Member = tuple[str, int]
 """The workload and completion index of a pod, which its replacement shares."""
+_member = attrgetter("workload", "index")
 
 
 @dataclass(slots=True)
@@ -62,48 +64,52 @@ class Gangs:
         live = self._live.get(_key(_view(pod)))
         return [] if live is None else list(live.pending)
 
-    def put(self, pod: PodView) -> None:
-        """Record a pod that was added or updated."""
+    def put(self, *pods: PodView) -> None:
+        """Record pods of one gang that were added or updated."""
         self.version += 1
-        key, uid = _key(pod), pod.uid
+        key = _key(pods[0])
         live = self._live.get(key) or self._live.setdefault(key, _LivePods())
         succeeded = self._succeeded.get(key)
-        if pod.node_name:
-            live.bound.add(uid)
-            live.pending.pop(uid, None)
-        else:
-            live.pending[uid] = None
-            if succeeded:
-                succeeded.discard(_member(pod))  # it has to run again
-        if pod.is_leaving or (succeeded and _member(pod) in succeeded):
-            live.leaving.add(uid)
-        else:
-            live.leaving.discard(uid)
+        for pod in pods:
+            uid = pod.uid
+            if pod.node_name:
+                live.bound.add(uid)
+                live.pending.pop(uid, None)
+            else:
+                live.pending[uid] = None
+                if succeeded:
+                    succeeded.discard(_member(pod))  # it has to run again
+            if pod.is_leaving or (succeeded and _member(pod) in succeeded):
+                live.leaving.add(uid)
+            elif live.leaving:
+                live.leaving.discard(uid)
 
-    def remove(self, pod: PodView) -> None:
-        """Forget a pod that has ended or was deleted."""
+    def remove(self, *pods: PodView) -> None:
+        """Forget pods of one gang that have ended or were deleted."""
         self.version += 1
-        key, uid = _key(pod), pod.uid
+        key = _key(pods[0])
         live = self._live.get(key)
         if live is None:
             return
-        live.bound.discard(uid)
-        live.pending.pop(uid, None)
-        live.leaving.discard(uid)
+        uids = [pod.uid for pod in pods]
+        live.bound.difference_update(uids)
+        live.leaving.difference_update(uids)
+        for uid in uids if live.pending else ():
+            live.pending.pop(uid, None)
         if not live.bound and not live.pending:
             del self._live[key]
-            if not _is_from_trace(pod):
+            if not _is_from_trace(pods[0]):
                 self._succeeded.pop(key, None)
 
-    def record_success(self, pod: PodView) -> None:
-        """Count a pod that has succeeded, before or after it is removed."""
+    def record_success(self, *pods: PodView) -> None:
+        """Count pods of one gang that have succeeded, before or after they are removed."""
         self.version += 1
-        key, uid = _key(pod), pod.uid
+        key = _key(pods[0])
         live = self._live.get(key)
-        if live is not None or _is_from_trace(pod):
-            self._succeeded.setdefault(key, set()).add(_member(pod))
-        if live is not None and (uid in live.bound or uid in live.pending):
-            live.leaving.add(uid)  # or it would count twice
+        if live is not None or _is_from_trace(pods[0]):
+            self._succeeded.setdefault(key, set()).update(map(_member, pods))
+        if live is not None:  # or they would count twice
+            live.leaving.update(pod.uid for pod in pods if pod.uid in live.bound or pod.uid in live.pending)
 
 
 def tracked_gang(pod: Pod) -> str | None:
@@ -118,10 +124,6 @@ def _view(pod: Pod | PodView) -> PodView:
 
 def _key(pod: PodView) -> _Key:
     return pod.namespace, pod.annotations.get(GANG) or pod.labels.get(POD_GROUP_LABEL) or None
-
-
-def _member(pod: PodView) -> _Member:
-    return pod.workload, pod.index
 
 
 def _is_from_trace(pod: PodView) -> bool:

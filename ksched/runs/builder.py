@@ -25,7 +25,7 @@ from ksched.traces.pod_templates import with_images
 
 if TYPE_CHECKING:
     from ksched.runs.jobs.ledger import JobLedger
-    from ksched.runs.recording.pod_log import PodLog
+    from ksched.runs.recording.recorder import Recorder
 
 FeatureT = TypeVar("FeatureT", bound=Feature[Any])
 ObjectT = TypeVar("ObjectT", bound=KubeObject)
@@ -107,7 +107,7 @@ class AssembledCluster(Cluster):
         """Wrap a client for writing the workloads of a trace."""
         return WorkloadClient(client, self.processes)
 
-    def row_client(self, ledger: JobLedger, pods: PodLog) -> RowClient | None:
+    def row_client(self, ledger: JobLedger, recorder: Recorder) -> RowClient | None:
         """Return the client that submits pods without objects, if the cluster has one."""
         return None
 

@@ -7,7 +7,7 @@ the one before was decided; a pod that does not fit is deleted and not tried aga
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 import pyarrow as pa
@@ -138,9 +138,9 @@ class Timestamp(Driver):
         self._estimates = learned_estimates(cluster.setup.trace(), self.options, cluster.seed)
         if self._estimates is not None:
             ledger.on_completed.append(self._estimates.completed)
-        self._rows = cluster.row_client(ledger, self.recorder.pods)
+        self._rows = cluster.row_client(ledger, self.recorder)
         if self._rows is not None:
-            self._arrivals = self._rows.prepare(self._arrivals)
+            self._arrivals = chain.from_iterable(self._rows.prepare(self._arrivals))
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
         if self.replay.awaited:
@@ -160,10 +160,13 @@ class Timestamp(Driver):
             self._end.all_arrived()
         else:
             self._end.expected += 1
-            self.kernel.call_at(max(arrival.time_ns, self.kernel.now), self._arrive, arrival, priority=SUBMIT)
+            time, now = arrival.time_ns, self.kernel.now
+            self.kernel.call_at(time if time > now else now, self._arrive, arrival, priority=SUBMIT)
 
     def _arrive(self, arrival: Arrival) -> None:
         self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
+        if self._rows is not None:
+            self._rows.placement.is_called_next = True
         if not (arrival.after and self._dependencies.hold(arrival)):
             self._release(arrival)
         else:
@@ -171,6 +174,8 @@ class Timestamp(Driver):
                 listener(arrival if self._estimates is None else self._estimates.annotated(arrival))
         self._end.expected -= 1
         self._wait_for_next()
+        if self._rows is not None:
+            self._rows.placement.proceed()
 
     def _release(self, arrival: Arrival) -> None:
         """Submit an arrival. If it had to wait for others, its deletion is postponed by as much."""

@@ -8,7 +8,8 @@ asked for first. Nothing else (no thread, no hash, no wall clock) has a say, so 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from copy import copy
 from heapq import heapify, heappop, heappush
 from typing import Any
 
@@ -29,10 +30,11 @@ class Timer:
     :meth:`Kernel.call_at` fills it in, which costs half of what an ``__init__`` would.
     """
 
-    __slots__ = ("_kernel", "args", "background", "fn", "time")
+    __slots__ = ("_kernel", "args", "background", "fn", "sequence", "time")
 
     _kernel: Kernel
     time: int
+    sequence: float
     fn: Callable[..., object] | None
     args: tuple[Any, ...]
     background: bool
@@ -55,7 +57,7 @@ class Kernel:
 
     def __init__(self) -> None:
         self.now = 0
-        self._heap: list[tuple[int, int, int, Timer]] = []
+        self._heap: list[tuple[int, int, float, Timer]] = []
         self._sequence = 0
         self._cancelled = 0
         self._background = 0
@@ -72,8 +74,8 @@ class Kernel:
         """Call ``fn(*args)`` at ``time`` (ns). ValueError for a time that has passed or a negative priority."""
         if time < self.now or priority < 0:
             raise ValueError(f"cannot call at {time} ns with priority {priority}: it is {self.now} ns already")
-        self._sequence = sequence = self._sequence + 1
         timer = Timer()
+        self._sequence = timer.sequence = sequence = self._sequence + 1
         timer._kernel = self
         timer.time = time
         timer.fn = fn
@@ -93,13 +95,23 @@ class Kernel:
         self._background += 1
         return timer
 
+    def split(self, timer: Timer, arguments: Sequence[Any], *, priority: int) -> list[Timer]:
+        """Replace a pending call of this ``priority`` by one for each argument. They take its place in the order."""
+        fn, parts = timer.fn, []
+        timer.cancel()
+        for position, argument in enumerate(arguments, start=1):
+            parts.append(part := copy(timer))
+            part.fn, part.args, part.sequence = fn, (argument,), timer.sequence + position / (len(arguments) + 1)
+            heappush(self._heap, (part.time, priority, part.sequence, part))
+        return parts
+
     def comes_next(self, priority: int) -> bool:
         """Return whether a call scheduled now for this instant would run next.
 
         The call under way may then make it itself as the last thing it does, and nothing comes out differently.
         """
         heap = self._heap
-        return not (self._soon or self._stopped or (heap and heap[0][:2] <= (self.now, priority)))
+        return not (self._soon or self._stopped or (heap and heap[0][0] == self.now and heap[0][1] <= priority))
 
     @property
     def pending(self) -> int:

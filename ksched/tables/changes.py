@@ -33,28 +33,28 @@ class ChangeLog:
     ``position`` is where the log ends now; hand it to :meth:`touched` or :meth:`since` later.
     """
 
-    __slots__ = ("_highest", "_rows", "_start", "position")
+    __slots__ = ("_end", "_rows", "_start", "position")
 
     def __init__(self) -> None:
         self._rows = array("q")
         self._start = 0
-        self._highest = 0
+        self._end = 2 * _KEEP
+        """The position at which the older half is dropped."""
         self.position = 0
 
     def touch(self, row: int) -> None:
         """Record that ``row`` changed."""
-        if self.position - self._start == 2 * _KEEP:
-            del self._rows[:_KEEP]
-            self._start += _KEEP
         self._rows.append(row)
         self.position += 1
-        if row > self._highest:
-            self._highest = row
+        if self.position > self._end:
+            del self._rows[:_KEEP]
+            self._start += _KEEP
+            self._end += _KEEP
 
     def touch_all(self) -> None:
         """Mark all rows as changed, invalidating older positions."""
         self.position += 1
-        self._start = self.position
+        self._start, self._end = self.position, self.position + 2 * _KEEP
         del self._rows[:]
 
     def touched(self, position: int) -> Rows | None:
@@ -70,9 +70,7 @@ class ChangeLog:
         if len(tail) <= 3 * _FEW:
             rows = list(dict.fromkeys(tail))
             return rows if len(rows) <= _FEW else np.array(rows, dtype=np.intp)
-        touched = np.zeros(self._highest + 1, dtype=np.bool_)
-        touched[np.frombuffer(tail, dtype=np.int64)] = True
-        return rows_where(touched)
+        return rows_where(np.bincount(np.frombuffer(tail, dtype=np.int64)) > 0)
 
     def since(self, position: int) -> IntArray | None:
         """Return :meth:`touched` as an array, intp[k]."""

@@ -147,15 +147,16 @@ class DeviceColumns:
         """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""
         if request is None or not devices:
             return
-        free, slots, milli, taken = self._lists.get(row) or self._list(row), self._free_slots, request.milli, 0
+        free, change, taken = self._lists.get(row) or self._list(row), sign * request.milli, 0
         for device in devices:
             if device < len(free):
                 taken += 1
-                slots[device][row] = free[device] = free[device] - sign * milli
+                self._free_slots[device][row] = free[device] = free[device] - change
         if taken:
-            self._holder_counts[taken if milli == WHOLE else 0][row] += sign
+            self._holder_counts[taken if request.milli == WHOLE else 0][row] += sign
         self._unsummarized[row] = free
-        self._states.pop(row, None)
+        if self._states:
+            self._states.pop(row, None)
 
     def free_on(self, row: int) -> list[int]:
         """Return the free milli of each device of a row."""
@@ -196,7 +197,7 @@ class DeviceColumns:
 
     def fullest_fitting(self, row: int, request: GpuRequest) -> tuple[int, ...]:
         """Return the ``request.count`` fullest devices with ``request.milli`` free each; () if there are too few."""
-        free, milli = self._list(row), request.milli
+        free, milli = self._lists.get(row) or self._list(row), request.milli
         if milli == WHOLE and request.count == 1:
             return (free.index(WHOLE),) if WHOLE in free else ()
         fitting = [device for device, amount in enumerate(free) if amount >= milli]

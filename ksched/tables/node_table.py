@@ -81,11 +81,15 @@ class PlacedPod(NamedTuple):
 
 
 class _Contribution(NamedTuple):
-    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount)."""
+    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount).
+
+    ``is_plain``: it holds no ports or volumes, and has no affinity to pods.
+    """
 
     held: Int64Array
     step: int
     amounts: list[tuple[int, int]]
+    is_plain: bool
 
 
 class Served(Protocol):
@@ -376,7 +380,8 @@ class NodeTable:
         if uid in self._node_of:
             raise ValueError(f"pod {pod.key} ({uid}) is already on node {self._node_of[uid]}")
         row = self.index.get(node_name)
-        pod.count_as_reported()
+        if not pod.is_current:
+            pod.count_as_reported()
         if devices is None:
             devices = () if pod.gpu is None else self._devices_of(pod, pod.gpu, row)
         placed = _new_tuple(PlacedPod, (pod, devices))
@@ -454,7 +459,7 @@ class NodeTable:
     def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
         pod, devices = placed
         info = pod.info
-        _, step, amounts = self._held_by.get(info) or self._contribution(info)
+        _, step, amounts, is_plain = self._held_by.get(info) or self._contribution(info)
         held = self._held_rows
         if sign > 0:
             for resource, amount in amounts:
@@ -465,14 +470,16 @@ class NodeTable:
                 held[resource][row] -= amount
             self.states.by_row[row] -= step
         self.priorities[info.priority] += sign
+        if devices:
+            self.devices.hold(row, info.gpu, devices, sign)
+        if is_plain and not self.counts.counting:
+            return
         if info.host_ports:
             self.ports.hold(row, info.host_ports, sign)
         if info.sidecar_ports and self._sidecar_ports:
             self.ports.hold(row, info.sidecar_ports, sign)
         if info.volumes:
             self.volumes.hold(row, pod.volume_uses, sign)
-        if info.gpu is not None:
-            self.devices.hold(row, info.gpu, devices, sign)
         if info.pod_affinity or self.counts.counting:
             self.counts.hold(row, node_name, pod, sign)
 
@@ -549,7 +556,8 @@ class NodeTable:
             held[list(rows)] = list(rows.values())
             held[_POD_SLOTS] += 1
             amounts = [(row, amount) for row, amount in enumerate(held.tolist()) if amount]
-            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts)
+            is_plain = not (info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity)
+            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts, is_plain)
         return found
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:

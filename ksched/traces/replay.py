@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from itertools import chain, pairwise
 from types import MappingProxyType
@@ -115,18 +115,20 @@ class Arrival:
     workload_id: int = -1
     after: tuple[int, ...] = ()
     groups: tuple[KubeObject, ...] = ()
+    tie_breaks: Sequence[int] = field(default=(), compare=False, repr=False)
+    """The draws that break ties in the first attempts of its pods, if they were computed in advance."""
 
     def with_objects(self, objects: tuple[Any, ...]) -> Arrival:
         """Return a copy with other objects."""
         rest = self.run_ns, self.delete_ns, self.workload, self.censored, self.workload_id, self.after, self.groups
-        return Arrival(self.time_ns, objects, *rest)
+        return Arrival(self.time_ns, objects, *rest, self.tie_breaks)
 
     @property
     def indexes(self) -> Sequence[int]:
         """The number of each pod within ``workload``, in the order of ``run_ns``."""
         first = self.objects[0]
-        if type(first) is PodRows and first.indexes is not None:
-            return first.indexes
+        if type(first) is PodRows:
+            return first.indexes or range(len(self.run_ns))
         if type(first) is Pod:
             return [int(pod.metadata.annotations.get(COMPLETION_INDEX, 0)) for pod in self.objects]
         return range(len(self.run_ns))

@@ -38,10 +38,11 @@ def run_half(original, progress, pod, work, run_ns):
     return original(progress, pod, work, run_ns // 2)
 
 
-def exit_early(original, rows, row):
-    original(rows, row)
-    row.exit.cancel()
-    row.exit = rows._kernel.call_later(10**9, rows._exit, row)
+def exit_early(original, rows, started):
+    original(rows, started)
+    for row in started:
+        row.exit.cancel()
+        row.exit = rows._kernel.call_later(10**9, rows._exit, [row])
 
 
 def ignore_gangs(original, metadata, workloads, names):

@@ -22,8 +22,9 @@ class TokenBucket:
 
     def take(self, now: int, requests: int = 1) -> int:
         """Reserve tokens at time ``now``, and return how long the last of the requests has to wait (ns)."""
-        self._full_at = max(self._full_at, now) + requests * self._interval
-        return max(0, self._full_at - self._capacity - now)
+        full_at = self._full_at = (self._full_at if self._full_at > now else now) + requests * self._interval
+        wait = full_at - self._capacity - now
+        return wait if wait > 0 else 0
 
 
 class RateLimitedClient:

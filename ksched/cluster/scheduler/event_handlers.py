@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
@@ -108,34 +108,34 @@ class GangMembers:
         self._gangs = scheduler.objects.gangs
         self._successes: Subscription | None = None
 
-    def put(self, pod: PodView) -> None:
-        """Record a member that was added or updated."""
+    def put(self, pod: PodView, *others: PodView) -> None:
+        """Record members of one gang that were added or updated."""
         self._changed(pod)
-        self._gangs.put(pod)
+        self._gangs.put(pod, *others)
         if self._successes is None and GANG in pod.annotations:
             handlers = Handlers(lambda succeeded: self.succeeded(PodView(succeeded)))
             self._successes = self._scheduler.cluster.watch_succeeded_pods(handlers)
 
-    def remove(self, pod: PodView) -> None:
-        """Record a member that has ended or was deleted."""
+    def remove(self, pod: PodView, *others: PodView) -> None:
+        """Record members of one gang that have ended or were deleted."""
         self._changed(pod)
-        self._gangs.remove(pod)
+        self._gangs.remove(pod, *others)
         interrupted = self._successes is not None and self._successes.is_lost
         if (interrupted or self._scheduler.pods.is_lost) and pod.node_name and not pod.is_leaving:
             # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
-            self.succeeded(pod)
+            self.succeeded(pod, *others)
 
     def _changed(self, pod: PodView) -> None:
         scheduler = self._scheduler
         if scheduler.retries is not None and scheduler.queue.members.pods:
             scheduler.retries.gang_changed(pod)
 
-    def succeeded(self, pod: PodView) -> None:
-        """Count a member that has succeeded."""
+    def succeeded(self, pod: PodView, *others: PodView) -> None:
+        """Count members of one gang that have succeeded."""
         if GANG not in pod.annotations:
             return
         self._changed(pod)
-        self._gangs.record_success(pod)
+        self._gangs.record_success(pod, *others)
         if (jobs := self._scheduler.jobs) is not None:
             jobs.touch(jobs.planner.store.gang_of(pod))
         if pending := self._gangs.pending(pod):
@@ -272,46 +272,61 @@ class EventHandlers:
                 self.moved(UNSCHEDULED_POD_DELETE, pod, None)
 
     # -- pods that are rows: one view that is always current, and never nominated, gated or interrupted ----------
+    # Each call is given pods of one submission, which share their spec and their gang.
 
-    def row_added(self, pod: PodView) -> None:
-        """Do :meth:`pod_added` for a pending pod."""
-        if pod.gang is not None:
-            self._gangs.put(pod)
-        if pod.info.scheduler_name in self._scheduler.frameworks and (self._jobs is None or not self._jobs.add(pod)):
+    def rows_added(self, pods: Sequence[PodView]) -> None:
+        """Do :meth:`pod_added` for pending pods."""
+        if pods[0].gang is not None:
+            self._gangs.put(*pods)
+        if pods[0].info.scheduler_name not in self._scheduler.frameworks:
+            return
+        if self._jobs is None or not self._jobs.add(*pods):
             self._progress.version += 1
-            if not self._scheduler.bypass(pod):
-                self._queue.add(pod, self._kernel.now)
+            if not self._scheduler.bypass(pods):
+                for pod in pods:
+                    self._queue.add(pod, self._kernel.now)
                 self._scheduler.wake()
 
-    def row_bound(self, pod: PodView) -> None:
-        """Do :meth:`pod_updated` for a pod that has been bound to the node on which it is assumed."""
-        if pod.gang is not None:
-            self._gangs.put(pod)
-        if self._jobs is not None:
-            self._jobs.bound(pod.uid, pod.node_name)
+    def rows_bound(self, pods: Sequence[PodView]) -> None:
+        """Do :meth:`pod_updated` for pods that have been bound to the nodes on which they are assumed."""
+        if len(pods) > 1 and self._queue.has_pods():
+            for pod in pods:
+                self.rows_bound([pod])
+            return
+        if pods[0].gang is not None:
+            self._gangs.put(*pods)
         self._progress.version += 1
-        self._cache.confirm(pod)
+        for pod in pods:
+            if self._jobs is not None:
+                self._jobs.bound(pod.uid, pod.node_name)
+            self._cache.confirm(pod)
         if self._queue.has_pods():
             self._queue.delete(pod.uid)
             new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
 
-    def row_succeeded(self, pod: PodView) -> None:
-        """Do :meth:`pod_gone` for a pod that has succeeded."""
+    def rows_succeeded(self, pods: Sequence[PodView]) -> None:
+        """Do :meth:`pod_gone` for pods that have succeeded."""
+        if len(pods) > 1 and (self._queue.has_pods() or self._accounting_alone):
+            for pod in pods:
+                self.rows_succeeded([pod])
+            return
         self._progress.version += 1
-        if pod.gang is not None:
-            self._gangs.remove(pod)
+        is_gang = pods[0].gang is not None
+        if is_gang:
+            self._gangs.remove(*pods)
         if self._jobs is not None:
-            self._jobs.planner.store.mark_succeeded(pod.uid)
-            self._jobs.remove(pod)
-        for plugin in self._accounting_alone if pod.gang is None else self._accounting:
-            # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
-            call_plugin(plugin, "pod_gone", pod if serves_only_gangs(plugin) else PodView(pod.pod), self._kernel.now)
-        self._cache.table.remove_pod(pod.uid)
+            self._jobs.remove(*pods, succeeded=True)
+        for pod in pods:
+            for plugin in self._accounting if is_gang else self._accounting_alone:
+                # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
+                view = PodView(pod.pod) if plugin in self._accounting_alone else pod
+                call_plugin(plugin, "pod_gone", view, self._kernel.now)
+            self._cache.table.remove_pod(pod.uid)
         if self._queue.has_pods():
             self.moved(ASSIGNED_POD_DELETE, pod.pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None, None)
-        if pod.gang is not None:
-            self._gangs.succeeded(pod)
+        if is_gang:
+            self._gangs.succeeded(*pods)
 
     # -- the queue ------------------------------------------------------------------------------------------
 

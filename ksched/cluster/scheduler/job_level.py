@@ -96,9 +96,9 @@ class JobLevel:
 
     # -- events ---------------------------------------------------------------------------------------------
 
-    def add(self, pod: PodView) -> bool:
-        """Take charge of a new pod, unless it has scheduling gates or a profile without job policies."""
-        spec, job = pod.spec, None
+    def add(self, pod: PodView, *others: PodView) -> bool:
+        """Take charge of new pods of one spec, unless they have scheduling gates or a profile without job policies."""
+        spec, job = pod.info.spec, None
         if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
             return False
         if self.workers is not None and (owner := pod.annotations.get(WORKER_OF)) is not None:
@@ -110,6 +110,11 @@ class JobLevel:
         if spec.node_name:
             job.nodes[pod.uid] = spec.node_name
         self.reports.forget(job)
+        for other in others:
+            if pod.gang is None:
+                self.add(other)
+            else:
+                self._store.add(other, self._kernel.now, job)
         first_new, priority = self._blocked
         if job.id >= first_new and pod.priority <= priority and not spec.node_name:
             self._arrived[job], self._needs_step = None, True
@@ -146,17 +151,18 @@ class JobLevel:
             job.nodes[uid] = node
             job.queued.pop(uid, None)
 
-    def remove(self, pod: PodView) -> None:
-        """Forget a pod that has finished or was deleted."""
-        uid = pod.uid
-        if (job := self._store.by_pod.get(uid)) is not None:
-            interrupted = pod.is_leaving
-            if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
-                job.vacated.append(job.nodes[uid])
-                self._vacating[job] = None
-            self._store.remove(uid, interrupted=interrupted)
-        self.planner.leaving.pop(uid, None)
-        self.reports.attempts.pop(uid, None)
+    def remove(self, *pods: PodView, succeeded: bool = False) -> None:
+        """Forget pods that have finished or were deleted; they may be known to have ``succeeded``."""
+        for pod in pods:
+            uid = pod.uid
+            if (job := self._store.by_pod.get(uid)) is not None:
+                interrupted = pod.is_leaving
+                if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
+                    job.vacated.append(job.nodes[uid])
+                    self._vacating[job] = None
+                self._store.remove(uid, interrupted=interrupted, succeeded=succeeded)
+            self.planner.leaving.pop(uid, None)
+            self.reports.attempts.pop(uid, None)
         self._offered.clear()
         self.replan()
 
@@ -389,8 +395,7 @@ class JobLevel:
         scheduler.progress.version += 1
         for pod in pods:
             job.queued[pod.uid] = None
-            if may_bypass and scheduler.bypass(pod):
-                continue
+        for pod in () if may_bypass and scheduler.bypass(pods) else pods:
             scheduler.queue.add(pod, self._kernel.now)
             if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
                 queued.attempts = attempts.pop(pod.uid)

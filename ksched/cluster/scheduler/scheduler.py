@@ -6,7 +6,7 @@ concurrently (upstream: pkg/scheduler/scheduler.go, schedule_one.go).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -182,8 +182,8 @@ class Scheduler:
         self.progress = Progress()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.retries: BulkRetries | None = None
-        self.bypass: Callable[[PodView], bool] = lambda pod: False
-        """Is offered a pod before its first attempt. It returns True if it will place or queue it at this instant."""
+        self.bypass: Callable[[Sequence[PodView]], bool] = lambda pods: False
+        """Is offered pods before their first attempts. It returns True if it will place or queue them now."""
         self.is_passive = False
         """Whether it only keeps its cache current, and leaves pending pods to an external scheduler."""
         self.stepwise = False

@@ -147,7 +147,7 @@ class JobStore:
             if job is not None and pod.gang is None and len(job.pods) > len(job.workers):  # replicas without an index
                 key, job = pod.uid, None
             job = job or self._create(key, pod, now)
-        elif WORKER_OF in pod.annotations:
+        elif not pod.is_current and WORKER_OF in pod.annotations:
             job.workers.add(pod.uid)
         job.pods[pod.uid] = pod
         self.by_pod[pod.uid] = job
@@ -161,13 +161,13 @@ class JobStore:
         if self.completions is not None and uid in self.by_pod:
             self._succeeded.add(uid)
 
-    def remove(self, uid: str, *, interrupted: bool) -> None:
+    def remove(self, uid: str, *, interrupted: bool, succeeded: bool = False) -> None:
         """Remove a pod that has ended or is being deleted."""
         job = self.by_pod.pop(uid)
         if self.completions is not None:
             if uid not in job.workers:
-                index = {job.pods[uid].index}
-                job.unfinished = job.unfinished - index if uid in self._succeeded else job.unfinished | index
+                index, succeeded = {job.pods[uid].index}, succeeded or uid in self._succeeded
+                job.unfinished = job.unfinished - index if succeeded else job.unfinished | index
                 job.most_pods = max(job.most_pods, len(job.pods) - len(job.workers))
             self._succeeded.discard(uid)
         del job.pods[uid]

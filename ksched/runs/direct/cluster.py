@@ -23,7 +23,7 @@ from ksched.runs.direct.rows import Rows
 from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
-from ksched.runs.recording.pod_log import PodLog
+from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import expected_pods, setup_source
 from ksched.runs.workloads import WorkloadClient
@@ -135,11 +135,11 @@ class DirectCluster(AssembledCluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         return self._workloads
 
-    def row_client(self, ledger: JobLedger, pods: PodLog) -> Rows | None:
+    def row_client(self, ledger: JobLedger, recorder: Recorder) -> Rows | None:
         is_watched = self._pods.everything is not None or self.processes.work is not None
         if self._nodes is None or self._admits or is_watched or not self._port.starts_at_binding:
             return None
-        return Rows(self, self._pods, self._nodes, self._jobs, ledger, pods)
+        return Rows(self, self._pods, self._nodes, self._jobs, ledger, recorder)
 
     def pods(self) -> dict[str, Pod]:
         pods = [stored.pod for stored in self._pods.by_name.values()] + [row.pod for row in self._pods.rows.values()]

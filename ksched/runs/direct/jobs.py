@@ -7,12 +7,11 @@ Only syncs that the scheduler can notice are kernel events. The others are made 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
 from sys import intern
-from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
@@ -114,17 +113,17 @@ class TraceJob(Owner):
         elif pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
             self.controller.note_event(self)
 
-    def pod_succeeded(self, uid: str) -> None:
+    def pods_succeeded(self, uids: Iterable[str]) -> None:
         self.last_success = self.controller.note_event(self)
-        self.succeeded.append(uid)
+        self.succeeded += uids
 
 
 class Jobs:
     """Creates the pods of Jobs, replaces interrupted ones after a back-off, and deletes Jobs that are complete."""
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
-        self.create_row: Callable[[TraceJob, int, str, Mapping[str, Any], Mapping[str, str]], bool] = lambda *_: False
-        """Creates a pod as a row, and returns whether it could."""
+        self.create_rows: Callable[[TraceJob, Sequence[int]], bool] = lambda job, indexes: False
+        """Creates pods as rows, and returns whether it could."""
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
@@ -148,8 +147,8 @@ class Jobs:
         job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template, run_ns)
         if submission is not None:
             job.submission, submission.job = submission, job
-        for index in range(len(run_ns) - len(job.vacant)):
-            self._create_pod(job, index)
+            submission.labels, submission.indexed = job.labels, len(run_ns) > 1
+        self._create_pods(job, range(len(run_ns) - len(job.vacant)))
         self._request(job, self._kernel.now, self._batch_period)
 
     def blank(self, spec: PodSpec) -> Pod:
@@ -169,14 +168,14 @@ class Jobs:
             stored.owner = None
         return list(job.pods)
 
-    def _create_pod(self, job: TraceJob, index: int) -> None:
-        prefix, labels, annotations = job.prefix(index), job.labels, job.annotations
-        if len(job.run_ns) > 1:
-            mark = {COMPLETION_INDEX: intern(str(index))}
-            labels, annotations = labels | mark, annotations | mark
-        if not self.create_row(job, index, prefix, labels, annotations):
+    def _create_pods(self, job: TraceJob, indexes: Sequence[int]) -> None:
+        for index in () if self.create_rows(job, indexes) else indexes:
+            labels, annotations = job.labels, job.annotations
+            if len(job.run_ns) > 1:
+                mark = {COMPLETION_INDEX: intern(str(index))}
+                labels, annotations = labels | mark, annotations | mark
             stored = StoredPod(job, (job.name, index), job.run_ns[index])
-            self._store.generate(stored, self.blank(job.spec), prefix, labels, annotations, job.owners)
+            self._store.generate(stored, self.blank(job.spec), job.prefix(index), labels, annotations, job.owners)
 
     # -- syncs ----------------------------------------------------------------------------------------------
 
@@ -186,7 +185,8 @@ class Jobs:
         if job.is_queued and job.due <= now:
             self.catch_up()
         job.has_changed = True
-        self._request(job, now, self._batch_period)
+        if not (job.is_queued and job.due <= now + self._batch_period):
+            self._request(job, now, self._batch_period)
         return now - now % SECOND
 
     def set_alarm(self, job: TraceJob) -> None:
@@ -272,8 +272,7 @@ class Jobs:
         """Create pods in batches of 1, 2, 4 ... and release the failed ones. Yield for each round trip."""
         size = 1
         while size <= len(indexes):
-            for index in indexes[size - 1 : 2 * size - 1]:
-                self._create_pod(job, index)
+            self._create_pods(job, indexes[size - 1 : 2 * size - 1])
             size *= 2
             yield
         yield  # the Job's status

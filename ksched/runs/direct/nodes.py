@@ -25,7 +25,7 @@ class Nodes:
     """The kubelets of all nodes. ``admits``: they check each pod, as they must unless the scheduler's filters do."""
 
     def __init__(self, cluster: Cluster, store: PodStore, *, admits: bool) -> None:
-        self.start_row: Callable[[PodRow], object] = lambda row: None
+        self.start_rows: Callable[[list[PodRow]], object] = lambda rows: None
         self._kernel = cluster.kernel
         self._processes = cluster.processes
         self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)
@@ -40,14 +40,6 @@ class Nodes:
         """Take over a running pod that was a row."""
         self._running[stored] = (exit_timer, None)
 
-    def start_rows(self, rows: list[PodRow]) -> None:
-        """Start pods that have just been bound, in the order in which their kubelets would."""
-        if len(rows) > 1:
-            ranks: dict[str, int] = {}
-            rows.sort(key=lambda row: ranks.setdefault(row.node_name, len(ranks)))
-        for row in rows:
-            self.start_row(row)
-
     def _pod_changed(self, stored: StoredPod | PodRow, node: str) -> None:
         """Batch changes by node, as each kubelet's watch does. That orders the exits of one instant."""
         if node in self._changed:
@@ -59,7 +51,7 @@ class Nodes:
     def _sync(self, node: str) -> None:
         for stored in self._changed.pop(node):
             if isinstance(stored, PodRow):
-                self.start_row(stored)
+                self.start_rows([stored])
             elif stored.pod.metadata.deletion_timestamp is None:
                 if stored not in self._running:
                     self._start(stored, node)

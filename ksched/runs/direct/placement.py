@@ -8,8 +8,10 @@ enters the queue, and with it all that follow.
 from __future__ import annotations
 
 from collections import deque
-from itertools import takewhile
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from itertools import groupby, takewhile
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.scheduler import Considered, Scheduler
@@ -18,13 +20,13 @@ from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.protocols import is_shipped, serves_only_gangs
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
-from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.pod_row import PodRow
+from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
 
 _NO_ANNOTATIONS: dict[str, str] = {}
-
+_SUBMISSION, _NODE = attrgetter("submission"), attrgetter("node_name")
 
 _Placed = list[tuple[PodRow, str, dict[str, str]]]
 """Pods with their nodes and the annotations that binding adds."""
@@ -44,12 +46,16 @@ class _Route(NamedTuple):
 class Placement:
     """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
-    def __init__(self, kernel: Kernel, scheduler: Scheduler, nodes: Nodes) -> None:
-        self._kernel, self._scheduler, self._nodes = kernel, scheduler, nodes
+    def __init__(
+        self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, start: Callable[[list[PodRow]], object]
+    ) -> None:
+        self._kernel, self._scheduler, self._recorder, self._start = kernel, scheduler, recorder, start
         self._table, self._events = scheduler.cache.table, scheduler.events
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
         self._is_due = False
+        self.is_called_next = False
+        """Whether the event under way ends with :meth:`proceed`, which saves an event of its own."""
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
@@ -58,15 +64,28 @@ class Placement:
             scheduler.bypass = self._receive
             first.pods.before_listing = self.enqueue
 
-    def _receive(self, pod: PodView) -> bool:
-        if type(pod) is not PodRow or not pod.is_current or not (self._routes.get(pod.info) or self._route(pod)):
-            self.enqueue()
-            return False
-        self._new.append(pod)
-        if not self._is_due:
-            self._is_due = True
-            self._kernel.call_at(self._kernel.now, self._place_all, priority=SCHEDULE - 1)
+    def _receive(self, pods: Sequence[Any]) -> bool:
+        for pod in pods:
+            if not (pod.is_current and (self._routes.get(pod.info) or self._route(pod))):
+                self.enqueue()
+                return False
+        self._new += pods
+        if not (self._is_due or self.is_called_next):
+            self._place_later()
         return True
+
+    def _place_later(self) -> None:
+        self._is_due = True
+        self._kernel.call_at(self._kernel.now, self._place_or_enqueue, priority=SCHEDULE - 1)
+
+    def proceed(self) -> None:
+        """Place the new pods now, or after the other events of this instant."""
+        self.is_called_next = False
+        if self._new and not self._is_due:
+            if self._is_undisturbed():
+                self._place_all()
+            else:
+                self._place_later()
 
     def enqueue(self) -> None:
         """Put the new pods into the scheduling queue."""
@@ -84,47 +103,82 @@ class Placement:
         """Return whether no scheduling cycle or binding of another pod is due at this instant."""
         return self._scheduler.is_idle and self._kernel.comes_next(BIND)
 
-    def _place_all(self) -> None:
-        self._is_due, new, now = False, self._new, self._kernel.now
-        if not self._is_undisturbed():
+    def _place_or_enqueue(self) -> None:
+        self._is_due = False
+        if self._is_undisturbed():
+            self._place_all()
+        else:
             self.enqueue()
-            return
-        if len(new) > 1 and any(pod.info is not new[0].info for pod in new):
+
+    def _place_all(self) -> None:
+        new, now = self._new, self._kernel.now
+        if len(new) > 1 and len({pod.info for pod in new}) > 1:
             self._new = new = deque(sorted(new, key=lambda pod: self._sort_key(pod, now)))
         placed: _Placed = []
-        while new and (self._place(new.popleft(), placed) if new[0].gang is None else self._place_gang(placed)):
-            pass
-        self.enqueue()
-        if not self._is_undisturbed():  # further scheduling cycles precede the bindings
-            self._scheduler.bindings.add_decided(placed)
-            return
+        uncounted: list[PodRow] = []  # placed without a Decision, since only their number is recorded
+        is_complete = True
+        while new and is_complete:
+            count = 1 if new[0].gang is None else self._size_of_next_gang()
+            is_complete = count > 0 and self._place(count, placed, uncounted)
+        if uncounted:
+            self._recorder.placed(uncounted)
+        if not is_complete or len(uncounted) < len(placed):
+            self.enqueue()
+            if not self._is_undisturbed():  # further scheduling cycles precede the bindings
+                self._scheduler.bindings.add_decided(placed)
+                return
+        if placed:
+            self._bind(placed)
+
+    def _bind(self, placed: _Placed) -> None:
+        rows, now = [], self._kernel.now
         for pod, node, added in placed:
             pod.bind(node, added, now)
-        for pod, _, _ in placed:
-            self._events.row_bound(pod)
-        self._nodes.start_rows([pod for pod, _, _ in placed])
+            rows.append(pod)
+        if len(rows) == 1:
+            self._events.rows_bound(rows)
+        else:
+            for _, together in groupby(rows, _SUBMISSION):
+                self._events.rows_bound(list(together))
+            ranks = {node: rank for rank, node in enumerate(dict.fromkeys(map(_NODE, rows)))}
+            if 1 < len(ranks) < len(rows):  # each kubelet starts all of its pods in turn
+                rows.sort(key=lambda row: ranks[row.node_name])
+        self._start(rows)
 
-    def _place_gang(self, placed: _Placed) -> bool:
-        """Place the gang at the head of the new pods, and return whether it qualified."""
+    def _size_of_next_gang(self) -> int:
+        """Count the pods of the gang at the head of the new pods; 0 if it does not qualify."""
         first, new = self._new[0], self._new
         pods: list[PodView] = list(takewhile(lambda pod: pod.gang == first.gang and pod.info is first.info, new))
         route, gangs = self._route(first), self._scheduler.objects.gangs
         if route is None or route.choice is None or not route.takes_gangs or len(pods) < first.gang_min:
-            return False
+            return 0
         if gangs.bound(first) or len(gangs.pending(first)) != len(pods) or not route.choice.all_fit(pods):
-            return False
-        for _ in pods:
-            self._place(new.popleft(), placed)
-        return True
+            return 0
+        return len(pods)
 
-    def _place(self, pod: PodRow, placed: _Placed) -> bool:
-        """Run a pod's first scheduling cycle, and return whether the next pod may follow without the queue."""
-        scheduler, table, now = self._scheduler, self._table, self._kernel.now
-        route = self._routes.get(pod.info) or self._route(pod)
+    def _place(self, count: int, placed: _Placed, uncounted: list[PodRow]) -> bool:
+        """Place the next pod, or the ``count`` pods of a gang. Return whether others may follow without the queue."""
+        table, now, new = self._table, self._kernel.now, self._new
+        route = self._routes.get(new[0].info) or self._route(new[0])
         assert route is not None
-        framework, choice, reserves, _, is_direct = route
-        row = choice.row(pod, now) if choice is not None and is_direct else None
-        cycle, devices = None if row is not None and not reserves else scheduler.first_cycle(framework, pod), None
+        choice = route.choice if route.is_direct else None
+        needs_decision = route.reserves or len(self._scheduler.on_decision) > 1
+        may_follow = True
+        for _ in range(count):
+            pod = new.popleft()
+            row = None if choice is None else choice.row(pod, now)
+            if row is None or needs_decision:
+                may_follow = self._decide(pod, route, row, placed)
+            else:
+                table.add_pod(pod, node := table.node_names[row])
+                placed.append((pod, node, _NO_ANNOTATIONS))
+                uncounted.append(pod)
+        return may_follow or count > 1
+
+    def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
+        """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known. Return as :meth:`_place`."""
+        scheduler, table, now, framework = self._scheduler, self._table, self._kernel.now, route.framework
+        cycle = None if row is not None and not route.reserves else scheduler.first_cycle(framework, pod)
         if row is not None:
             decision = Decision(pod, Outcome.SCHEDULED, now, 1, table.n, table.n, 0, table.node_names[row])
         else:
@@ -132,9 +186,9 @@ class Placement:
             if pod.gang is not None:
                 cycle.others = None  # so that the gang's plugin takes it for a query
             decision = framework.schedule(pod, cycle, top=scheduler.candidates)
-        node = decision.node
+        node, devices = decision.node, None
         if cycle is not None:
-            status = framework.reserve(cycle, pod, node) if node is not None and reserves else None
+            status = framework.reserve(cycle, pod, node) if node is not None and route.reserves else None
             if node is None or status is not None:
                 self.enqueue()
                 scheduler.fail_first(Considered(framework, cycle, decision), status)

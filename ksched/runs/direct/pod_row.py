@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from sys import intern
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.objects import Pod
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
+from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
 from ksched.tables import PodView, SpecInfo
-from ksched.traces.replay import Arrival
+from ksched.traces.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
     from ksched.runs.direct.jobs import TraceJob
@@ -16,39 +17,61 @@ if TYPE_CHECKING:
     from ksched.runs.jobs.ledger import Gang
     from ksched.sim.kernel import Timer
 
+_NAMESPACE = f"{DEFAULT_NAMESPACE}/"
+
 
 class Admitted(NamedTuple):
-    """What admission makes of all pods of one spec: a ``pod`` whose metadata is still to be filled in, and its spec."""
+    """What admission makes of all pods of one spec: a ``pod`` whose metadata is still to be filled in, and its spec.
+
+    ``submitted`` is the spec as it was before.
+    """
 
     pod: Pod
     info: SpecInfo
+    submitted: SpecInfo
 
 
 class Submission:
     """The pods of one arrival, for as long as they are rows.
 
     ``rows`` are in the order of ``arrival.run_ns``, and ``first_replica`` is the row of the first in the ledger.
-    ``job`` is their controller, or None for bare pods. ``build`` makes the object of a row.
+    ``job`` is their controller, or None for bare pods, and ``name`` is their job's name in the results. They share
+    ``labels`` and ``annotations``, except for the completion index if they are ``indexed``. ``build`` makes the object
+    of a row.
     """
 
-    __slots__ = ("admitted", "arrival", "build", "first_replica", "gang", "job", "rows", "unfinished")
+    __slots__ = (
+        *("admitted", "annotations", "arrival", "build", "first_replica", "gang"),
+        *("indexed", "job", "labels", "name", "rows", "unfinished"),
+    )
+
+    first_replica: int
 
     def __init__(
-        self,
-        arrival: Arrival,
-        admitted: Admitted,
-        build: Callable[[PodRow], Pod],
-        first_replica: int,
-        gang: Gang | None,
+        self, arrival: Arrival, template: PodRows, admitted: Admitted, build: Callable[[PodRow], Pod], gang: Gang | None
     ) -> None:
         self.arrival = arrival
         self.admitted = admitted
         self.build = build
-        self.first_replica = first_replica
         self.gang = gang
+        self.labels, self.annotations = template.metadata
+        self.name = self.annotations.get(JOB_ANNOTATION) or self.annotations.get(GANG) or arrival.workload
+        self.indexed = template.indexes is not None
         self.job: TraceJob | None = None
         self.rows: list[PodRow] = []
         self.unfinished = len(arrival.run_ns)
+
+
+class _WithIndex:
+    """The labels or annotations of a row's submission with the row's completion index, built on first use."""
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, row: PodRow, owner: type) -> Mapping[str, str]:
+        own: Mapping[str, str] = getattr(row.submission, self._name) | {COMPLETION_INDEX: intern(str(row.index))}
+        setattr(row, self._name, own)
+        return own
 
 
 class PodRow(PodView):
@@ -68,45 +91,41 @@ class PodRow(PodView):
     is_current = True
     index = 0
     job = ""
-    labels: Mapping[str, str] = {}
-    annotations: Mapping[str, str] = {}
+    labels: Any = _WithIndex()
+    annotations: Any = _WithIndex()
     _label_key = None
     _start_unit = None
-    _pod: Pod | None = None
     started_ns = 0
-    exit: Timer | None = None
     stored: StoredPod | None = None
 
-    def __init__(
-        self,
-        submission: Submission,
-        name: str,
-        uid: str,
-        index: int,
-        labels: Mapping[str, str],
-        annotations: Mapping[str, str],
-        now: int,
-    ) -> None:
+    def __init__(self, submission: Submission, name: str, uid: str, index: int, number: int, now: int) -> None:
         self.submission = submission
         self.info = info = submission.admitted.info
         self.gpu = info.gpu
         self.name = name
-        self.key = f"{DEFAULT_NAMESPACE}/{name}"
+        self.key = _NAMESPACE + name
         self.uid = uid
-        self.workload = workload = submission.arrival.workload
+        self.workload = submission.arrival.workload
+        self.job = submission.name
         self.index = index
-        self.labels = labels
-        self.annotations = annotations
-        self.created_ns = now
-        self.position = len(submission.rows)
-        """Its place among the pods of its submission."""
-        self.number = 0
+        self.number = number
         """Its row in the table ``pods``."""
+        self.created_ns = now
+        self.position = position = len(submission.rows)
+        """Its place among the pods of its submission."""
+        self.first_tie_break = submission.arrival.tie_breaks[position]
+        self.exit: Timer | None = None
+        """Ends it, along with the other rows in its argument."""
+        self._pod: Pod | None = None
+        self.is_current, self.node_name = True, ""  # an instance's attributes are read faster than its class's
         if submission.gang is None:
-            self.job = annotations.get(JOB_ANNOTATION) or workload
+            self.gang = None
         else:
-            self.gang, self.gang_min = annotations[GANG], int(annotations[GANG_MIN])
-            self.job = annotations.get(JOB_ANNOTATION) or annotations[GANG]
+            self.gang, self.gang_min = submission.annotations[GANG], int(submission.annotations[GANG_MIN])
+        if not submission.indexed:
+            self.labels, self.annotations = submission.labels, submission.annotations
+        elif submission.job is None:
+            self.labels = submission.labels
 
     @property
     def pod(self) -> Pod:

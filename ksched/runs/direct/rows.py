@@ -6,9 +6,10 @@ From then on they are in :mod:`.store`, and the ledger follows them as it does i
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
-from sys import intern
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -18,7 +19,7 @@ from ksched.framework.cycle import first_tie_breaks
 from ksched.objects import Pod, PodSpec
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.wellknown import COMPLETION_INDEX, RUNNING
+from ksched.objects.wellknown import GANG_MIN, RUNNING
 from ksched.runs.direct.jobs import Jobs, TraceJob
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
@@ -26,7 +27,7 @@ from ksched.runs.direct.placement import Placement
 from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
 from ksched.runs.direct.store import PodStore, StoredPod
 from ksched.runs.jobs.ledger import Gang, JobLedger
-from ksched.runs.recording.pod_log import PodLog
+from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
 from ksched.tables import compile_spec
 from ksched.traces.replay import Arrival, PodRows
@@ -34,145 +35,154 @@ from ksched.traces.replay import Arrival, PodRows
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
 
-_BATCH = 128
+_BATCH = 256
+_UID = attrgetter("uid")
 
 
 class Rows:
     """The pods of a timed replay that are rows."""
 
     def __init__(
-        self, cluster: AssembledCluster, store: PodStore, nodes: Nodes, jobs: Jobs, ledger: JobLedger, log: PodLog
+        self,
+        cluster: AssembledCluster,
+        store: PodStore,
+        nodes: Nodes,
+        jobs: Jobs,
+        ledger: JobLedger,
+        recorder: Recorder,
     ) -> None:
         self._kernel, self._clock, self._names = cluster.kernel, cluster.clock, cluster.api.names
         self._admission = cluster.api.admission
         self._events = cluster.scheduler.events
-        self._store, self._nodes, self._jobs, self._ledger, self._log = store, nodes, jobs, ledger, log
+        self._store, self._nodes, self._jobs, self._ledger, self._log = store, nodes, jobs, ledger, recorder.pods
         self._by_uid: dict[str, PodRow] = {}
         self._gangs: dict[Gang, list[Submission]] = {}
-        self._admitted: IdentityCache[PodSpec, dict[bool, Admitted | None]] = IdentityCache()
-        """By whether the pods are bare; None if they cannot be rows."""
-        self._placement = Placement(cluster.kernel, cluster.scheduler, nodes)
+        self._admitted: tuple[IdentityCache[PodSpec, Admitted | bool], ...] = (IdentityCache(), IdentityCache())
+        """For the pods of Jobs and for bare ones; False if they cannot be rows."""
+        self.placement = Placement(cluster.kernel, cluster.scheduler, recorder, self._start)
         self._seed = cluster.seed
-        self._draws: dict[tuple[str, int], int] = {}
-        """The draws that break ties in the first attempts of pods that have yet to arrive."""
         self._overhead = ledger.progress.start_overhead
-        store.store_row, nodes.start_row, jobs.create_row = self.store, self._start, self._create_for_job
-        store.before_adding = self._placement.enqueue
-        store.unfinished.on_row_bound = self._events.row_bound
+        store.store_row, nodes.start_rows, jobs.create_rows = self.store, self._start, self._create_for_job
+        store.before_adding = self.placement.enqueue
+        store.unfinished.on_rows_bound = self._events.rows_bound
         ledger.follow_pod, ledger.follow_all = self._store_by_uid, self._store_all
 
     # -- arrival --------------------------------------------------------------------------------------------
 
-    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[Arrival]:
-        """Pass on the arrivals, after drawing the tie-breaks of their pods a batch at a time."""
+    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[list[Arrival]]:
+        """Pass on the arrivals in batches, after drawing the tie-breaks of their pods."""
         while batch := list(islice(arrivals, _BATCH)):
-            pods = [(each.workload, index) for each in batch if each.run_ns[0] is not None for index in each.indexes]
-            self._draws.update(zip(pods, first_tie_breaks(self._seed, pods), strict=True))
-            yield from batch
+            numbers = [arrival.indexes for arrival in batch]
+            draws, end = first_tie_breaks(self._seed, [arrival.workload for arrival in batch], numbers), 0
+            for arrival, count in zip(batch, map(len, numbers), strict=True):
+                arrival.tie_breaks = draws[end : (end := end + count)]
+            yield batch
 
     def submit(self, arrival: Arrival) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
-        template, gang = arrival.objects[0], self._ledger.gang_of(arrival)
-        admitted = None
-        if type(template) is PodRows and arrival.run_ns[0] is not None and not (gang is not None and gang.members):
-            admitted = self._admit(template, arrival)
-        if admitted is None or POD_GROUP_LABEL in template.metadata.labels or self._store.unfinished.is_behind:
+        template, admitted, is_rows = arrival.objects[0], None, type(arrival.objects[0]) is PodRows
+        gang = None if is_rows and GANG_MIN not in template.metadata.annotations else self._ledger.gang_of(arrival)
+        if is_rows and arrival.run_ns[0] is not None and not (gang is not None and gang.members):
+            admitted = self._admitted[template.is_bare].get(template.spec)
+            admitted = self._admit(template, arrival) if admitted is None else admitted
+        if (
+            type(admitted) is not Admitted
+            or POD_GROUP_LABEL in template.metadata.labels
+            or self._store.unfinished.is_behind
+        ):
             if gang in self._gangs:
                 self._store_together(self._gangs.pop(gang))
-            for index in arrival.indexes:
-                self._draws.pop((arrival.workload, index), None)
             return False
-        submission = Submission(arrival, admitted, self._build, self._ledger.count(arrival), gang)
+        submission = Submission(arrival, template, admitted, self._build, gang)
+        indexes = template.indexes or range(submission.unfinished)
+        submission.first_replica = self._ledger.count(arrival, submission.name, admitted.submitted, indexes)
         if gang is not None:
             self._gangs.setdefault(gang, []).append(submission)
-        labels, annotations = template.metadata
         if not template.is_bare:
             self._jobs.create(arrival.workload, template, arrival.run_ns, submission)
         elif template.indexes is None:
-            self._create(submission, arrival.workload, 0, labels, annotations)
+            self._create(submission, [arrival.workload], indexes)
         else:
-            for index in template.indexes:
-                own = annotations | {COMPLETION_INDEX: intern(str(index))}
-                self._create(submission, f"{arrival.workload}-{index}", index, labels, own)
+            self._create(submission, [f"{arrival.workload}-{index}" for index in indexes], indexes)
         return True
 
-    def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | None:
-        """Admit the first pod of a spec as an object, which then stands for all."""
-        spec, is_bare = template.spec, template.is_bare
-        known = self._admitted.get(spec)
-        if known is None:
-            known = self._admitted.put(spec, {})
-        if is_bare not in known:
-            known[is_bare] = None
-            if not (spec.scheduling_group or spec.workload_ref):
-                pod = template.bare_pod(arrival.workload, 0) if is_bare else self._jobs.blank(spec)
-                try:
-                    pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
-                except ApiError:
-                    return None  # the store reports it
+    def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
+        """Admit the first pod of a spec as an object, which then stands for all. Return False if it cannot."""
+        spec, admitted = template.spec, None
+        if not (spec.scheduling_group or spec.workload_ref):
+            pod = template.bare_pod(arrival.workload, 0) if template.is_bare else self._jobs.blank(spec)
+            with suppress(ApiError):  # the store reports it
+                pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
                 if self._admission.ignores_metadata(spec):
-                    known[is_bare] = Admitted(guarded_pod(pod), compile_spec(pod.spec))
-        return known[is_bare]
+                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
+        return self._admitted[template.is_bare].put(spec, admitted or False)
 
-    def _create_for_job(
-        self, job: TraceJob, index: int, prefix: str, labels: Mapping[str, str], annotations: Mapping[str, str]
-    ) -> bool:
-        """Create a Job's pod as a row, or return False if the Job's pods are objects."""
+    def _create_for_job(self, job: TraceJob, indexes: Sequence[int]) -> bool:
+        """Create pods of a Job as rows, or return False if the Job's pods are objects."""
         if job.submission is not None and self._store.unfinished.is_behind:
-            self._store_submission(job.submission)  # or the scheduler would see this pod before earlier ones
+            self._store_submission(job.submission)  # or the scheduler would see these pods before earlier ones
         if job.submission is None:
             return False
-        self._create(job.submission, self._store.unique_name(prefix), index, labels, annotations)
-        if index >= MAX_PODS_PER_SYNC and job.submission.gang is not None:
-            self._placement.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
+        self._create(job.submission, map(self._store.unique_name, map(job.prefix, indexes)), indexes)
+        if indexes[0] >= MAX_PODS_PER_SYNC and job.submission.gang is not None:
+            self.placement.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
-    def _create(
-        self, submission: Submission, name: str, index: int, labels: Mapping[str, str], annotations: Mapping[str, str]
-    ) -> None:
-        now, store = self._kernel.now, self._store
-        if name in store.rows or name in store.by_name:
-            raise NeedsFullModel(f"two pods are named {name}")
-        uid = self._names.uid()
-        store.rows[name] = self._by_uid[uid] = row = PodRow(submission, name, uid, index, labels, annotations, now)
-        submission.rows.append(row)
-        row.first_tie_break = self._draws.pop((row.workload, index), None)
-        row.number = self._log.add(row, now // 1000)
+    def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
+        now, store, first = self._kernel.now, self._store, len(submission.rows)
+        number = len(self._log)
+        for name in names:
+            if name in store.rows or name in store.by_name:
+                raise NeedsFullModel(f"two pods are named {name}")
+            uid, place = self._names.uid(), len(submission.rows) - first
+            store.rows[name] = self._by_uid[uid] = row = PodRow(
+                submission, name, uid, indexes[place], number + place, now
+            )
+            submission.rows.append(row)
+        rows = submission.rows[first:]
+        self._log.add(rows, now // 1000)
         for listener in self._ledger.on_change:
             listener()
-        self._events.row_added(row)
+        self._events.rows_added(rows)
 
     # -- running --------------------------------------------------------------------------------------------
 
-    def _start(self, row: PodRow) -> None:
-        now, submission, ledger = self._kernel.now, row.submission, self._ledger
-        self._log.started(row.number, row.node_name, now // 1000)
-        ledger.executing += 1
+    def _start(self, rows: list[PodRow]) -> None:
+        """Start pods that have just been bound. Neighbours of one submission that end together share a timer."""
+        now, ledger = self._kernel.now, self._ledger
+        self._log.started(rows, now // 1000)
+        ledger.executing += len(rows)
         for listener in ledger.on_change:
             listener()
-        run_ns = submission.arrival.run_ns[row.position] or 0
-        row.exit = self._kernel.call_at(now + run_ns + self._overhead, self._exit, row, priority=END)
+        submission = run_ns = timer = None
+        for row in rows:
+            if timer and row.submission is submission and submission.arrival.run_ns[row.position] == run_ns:
+                timer.args[0].append(row)
+            else:
+                submission = row.submission
+                run_ns = submission.arrival.run_ns[row.position] or 0
+                timer = self._kernel.call_at(now + run_ns + self._overhead, self._exit, [row], priority=END)
+            row.exit = timer
 
-    def _exit(self, row: PodRow) -> None:
-        if row.stored is not None:
-            self._nodes.exit(row.stored)
+    def _exit(self, rows: list[PodRow]) -> None:
+        if rows[0].stored is not None:
+            self._nodes.exit(rows[0].stored)
             return
-        submission, position = row.submission, row.position
-        arrival, gang = submission.arrival, submission.gang
-        row.is_current, row.exit = False, None
-        del self._store.rows[row.name], self._by_uid[row.uid]
-        self._log.finished(
-            row.number, row.index, self._kernel.now // 1000, arrival.run_ns[position] or 0, self._overhead
-        )
-        self._ledger.complete(arrival, row.index, submission.first_replica + position, gang)
-        if submission.job is None:
-            self._log.purged((row.uid,), None)
-        else:
-            submission.job.pod_succeeded(row.uid)
-        submission.unfinished -= 1
+        submission, replicas = rows[0].submission, []
+        arrival, job, first = submission.arrival, submission.job, submission.first_replica
+        for row in rows:
+            row.is_current, row.exit = False, None
+            del self._store.rows[row.name], self._by_uid[row.uid]
+            replicas.append(first + row.position)
+        run_ns = arrival.run_ns[row.position] or 0
+        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead, purged=job is None)
+        self._ledger.complete(arrival, first, replicas, submission.gang)
+        if job is not None:
+            job.pods_succeeded(map(_UID, rows))
+        submission.unfinished -= len(rows)
         if not submission.unfinished:
             self._release(submission)
-        self._events.row_succeeded(row)
+        self._events.rows_succeeded(rows)
 
     def _release(self, submission: Submission) -> None:
         """Drop the references to a submission that has no rows any more."""
@@ -229,7 +239,7 @@ class Rows:
             self._store_together(self._gangs.pop(submission.gang, []))
 
     def _store_together(self, submissions: list[Submission]) -> None:
-        self._placement.enqueue()
+        self.placement.enqueue()
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
             finished = {row.position for row in rows if not row.is_current}
@@ -246,6 +256,10 @@ class Rows:
         self._store.adopt(stored, row.pod)
         self._ledger.adopt(row.pod, row.number)
         if row.exit is not None:
+            if len(together := row.exit.args[0]) > 1:
+                timers = self._kernel.split(row.exit, [[each] for each in together], priority=END)
+                for each, timer in zip(together, timers, strict=True):
+                    each.exit = timer
             self._ledger.executing -= 1
             self._ledger.progress.start(row.pod, stored.work, run_ns, since=row.started_ns)
             self._nodes.adopt(stored, row.exit)

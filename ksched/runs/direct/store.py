@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.deletion import DeleteOptions, Remove, begin_deletion, ready_to_remove
@@ -29,8 +29,8 @@ class Owner:
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         """React to an update of one of its pods."""
 
-    def pod_succeeded(self, uid: str) -> None:
-        """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
+    def pods_succeeded(self, uids: Iterable[str]) -> None:
+        """Take note of pods that have succeeded, to :meth:`PodStore.purge` them later."""
 
 
 class StoredPod:
@@ -72,7 +72,7 @@ class PodWatch:
 
     def __init__(self, kernel: Kernel, handlers: Handlers, rows: Mapping[str, PodRow] | None = None) -> None:
         self.store: dict[tuple[str, str], Any] = {} if rows is None else _Seen(rows)
-        self.on_row_bound: Callable[[PodRow], object] = lambda row: None
+        self.on_rows_bound: Callable[[list[PodRow]], object] = lambda rows: None
         self._post = kernel.post
         self._on_add, self._on_update, self._on_delete = handlers
         self._changes: list[tuple[Any, bool]] = []
@@ -97,7 +97,7 @@ class PodWatch:
         changes, self._changes = self._changes, []
         for pod, is_gone in changes:
             if type(pod) is PodRow:
-                self.on_row_bound(pod)
+                self.on_rows_bound([pod])
                 continue
             if is_gone:
                 self.drop(pod.name, pod)
@@ -240,7 +240,7 @@ class PodStore:
             self.purge((stored.uid,), None)
         else:
             del stored.owner.pods[stored]
-            stored.owner.pod_succeeded(stored.uid)
+            stored.owner.pods_succeeded([stored.uid])
         if self.everything is not None:
             finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
             self.everything.send(finished)

@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING
 from ksched.accounting import states
 from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.objects import Deployment, Pod
+from ksched.objects.job_identity import job_name
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import FINISHED, GANG_MIN, SUCCEEDED, WORKLOAD_ANNOTATION
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
 from ksched.runs.jobs.logs import LossLog, ReplicaLog
 from ksched.runs.recording.pod_log import PodLog
+from ksched.tables import SpecInfo, compile_spec
 from ksched.tables.pod_view import completion_index
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
@@ -157,24 +159,28 @@ class JobLedger:
 
     def submit(self, arrival: Arrival) -> None:
         """Open the replicas of an arrival, before its objects are created."""
-        self.follow(arrival, self.count(arrival))
+        self.follow(arrival, self.count(arrival, *_job_and_spec(arrival), arrival.indexes))
 
-    def count(self, arrival: Arrival) -> int:
+    def count(self, arrival: Arrival, job: str, info: SpecInfo, indexes: Sequence[int]) -> int:
         """Open the replicas of an arrival without objects, and return the first one's row.
 
         The caller must :meth:`complete` them, or :meth:`follow` them before anything else happens to their pods.
         """
-        self.counted += len(arrival.run_ns)
-        return self.log.append(arrival, pods_of(arrival.objects[0]), arrival.indexes, self._kernel.now // 1000)
+        self.counted += len(indexes)
+        return self.log.append(arrival, job, info, indexes, self._kernel.now // 1000)
 
-    def complete(self, arrival: Arrival, number: int, row: int, gang: Gang | None) -> None:
-        """Close a counted replica whose only pod has done its work."""
-        self.counted -= 1
-        self.executing -= 1
+    def complete(self, arrival: Arrival, first_row: int, rows: Sequence[int], gang: Gang | None) -> None:
+        """Close counted replicas of an arrival whose only pods have done their work."""
+        count = len(rows)
+        self.counted -= count
+        self.executing -= count
         if gang is not None:
-            gang.quorum -= 1
-        self.log.close(row, self._kernel.now // 1000, states.COMPLETED, None)
-        self._closed(arrival, number, states.COMPLETED)
+            gang.quorum -= count
+        self.log.complete(rows, self._kernel.now // 1000)
+        if self.futile_restarts or self.on_completed or self.on_closed:
+            indexes = arrival.indexes
+            for row in rows:
+                self._closed(arrival, indexes[row - first_row], states.COMPLETED)
         for listener in self.on_change:
             listener()
 
@@ -229,8 +235,8 @@ class JobLedger:
         for replica in [replica for replica in self.open_replicas() if replica.lost_to is not None]:
             self._close(replica, states.KILLED)
         for arrival in held:
-            template, t_us = pods_of(arrival.objects[0]), arrival.time_ns // 1000
-            self.log.append(arrival, template, arrival.indexes, t_us, states.WAITING_FOR_DEPENDENCY)
+            t_us = arrival.time_ns // 1000
+            self.log.append(arrival, *_job_and_spec(arrival), arrival.indexes, t_us, states.WAITING_FOR_DEPENDENCY)
 
     def _close(self, replica: Replica, state: str) -> None:
         reason = None
@@ -423,3 +429,8 @@ class JobLedger:
             self._pods.worked(attempt.row, useful_ns, wasted_ns, stopped_ns)
             if useful_ns and attempt.replica is not None:
                 self.futile_restarts.pop(attempt.replica, None)
+
+
+def _job_and_spec(arrival: Arrival) -> tuple[str, SpecInfo]:
+    template = pods_of(arrival.objects[0])
+    return job_name(template), compile_spec(template.spec)

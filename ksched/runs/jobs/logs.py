@@ -15,11 +15,10 @@ from ksched.accounting.arrays import nullable_floats
 from ksched.accounting.states import COMPLETED
 from ksched.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
 from ksched.objects import CPU, Pod
-from ksched.objects.job_identity import job_name
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.runs.recording.pod_log import requested
 from ksched.sim.kernel import SECOND
-from ksched.tables import compile_spec
+from ksched.tables import SpecInfo, compile_spec
 from ksched.tables.pod_view import pairing_id
 from ksched.traces.replay import Arrival
 
@@ -42,12 +41,12 @@ class ReplicaLog:
         self._state = Labels()
         self._reason = Labels()
         self._rows = 0
-        self._submitted: list[tuple[Arrival, Any, Sequence[int], int]] = []
+        self._submitted: list[tuple[Arrival, str, SpecInfo, Sequence[int], int]] = []
 
     def append(
-        self, arrival: Arrival, template: Any, indexes: Sequence[int], t_us: int, reason: str | None = None
+        self, arrival: Arrival, job: str, info: SpecInfo, indexes: Sequence[int], t_us: int, reason: str | None = None
     ) -> int:
-        """Add the replicas of an arrival, given its first pod or its ``template``, and return the first one's row."""
+        """Add the replicas of an arrival, given their job's name and their spec, and return the first one's row."""
         first = self._rows
         self._rows += len(indexes)
         if self._rows > len(self._t_end):
@@ -55,9 +54,10 @@ class ReplicaLog:
             self._t_end.extend(array("q", [NEVER]) * added)
             self._state.fill(None, added)
             self._reason.fill(None, added)
-        for row in range(first, self._rows) if reason is not None else ():
-            self._reason[row] = reason
-        self._submitted.append((arrival, template, indexes, t_us))
+        if reason is not None:
+            for row in range(first, self._rows):
+                self._reason[row] = reason
+        self._submitted.append((arrival, job, info, indexes, t_us))
         if len(self._submitted) == BLOCK:
             self._write()
         return first
@@ -73,20 +73,25 @@ class ReplicaLog:
         """Whether every replica submitted so far has completed."""
         return all(self._state[row] == COMPLETED for row in range(self._rows))
 
+    def complete(self, rows: Sequence[int], t_us: int) -> None:
+        """Record that replicas have completed."""
+        code = self._state.code(COMPLETED)
+        for row in rows:
+            self._t_end[row], self._state.codes[row] = t_us, code
+
     def _write(self) -> None:
         """Move the buffered submissions to the columns."""
         if not self._submitted:
             return
-        (arrivals, templates, indexes, times_us), self._submitted = zip(*self._submitted, strict=True), []
+        (arrivals, jobs, infos, indexes, times_us), self._submitted = zip(*self._submitted, strict=True), []
         added = self._rows - len(self._number)
 
         def per_replica(values: Iterable[Any]) -> Iterable[Any]:
             return values if added == len(arrivals) else chain.from_iterable(map(repeat, values, map(len, indexes)))
 
-        infos = [compile_spec(template.spec) for template in templates]
         codes = self._request_codes
         code_of = {info: codes.setdefault(requested(info), len(codes)) for info in dict.fromkeys(infos)}
-        self._job.extend(per_replica(map(job_name, templates)))
+        self._job.extend(per_replica(jobs))
         self._workload.extend(per_replica([arrival.workload for arrival in arrivals]))
         self._number.extend(chain.from_iterable(indexes))
         self._t_submit.extend(per_replica(times_us))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Sequence
 from itertools import chain
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -21,11 +21,14 @@ from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers,
 from ksched.tables import NodeTable, PodView, SpecInfo
 from ksched.units import SECOND
 
+if TYPE_CHECKING:
+    from ksched.runs.direct.pod_row import PodRow
+
 Ints = npt.NDArray[np.int64]
 
 
 _GROWTH = 1024
-"""Growth increment in rows for columns filled in later: a multiple of BLOCK."""
+"""Growth increment in rows for columns filled in later."""
 _NEVER = array("q", [NEVER]) * _GROWTH
 _ZERO = array("i", [0]) * _GROWTH
 _NO_WORK = array("q", [0]) * _GROWTH
@@ -103,24 +106,26 @@ class PodLog:
 
     def added(self, pod: Pod, t_us: int) -> None:
         """Record that a pod was created."""
-        row = self.add(PodView(pod), t_us)
+        row = self.add([PodView(pod)], t_us)
         if pod.spec.scheduling_gates:
             self._outcome[row] = "gated"
         if pod.spec.node_name:
             self.changed(pod, t_us)
 
-    def add(self, pod: PodView, t_us: int) -> int:
-        """Record that a pending pod was created, and return its row."""
-        row = len(self._t_create)
-        if not row % BLOCK:
+    def add(self, pods: Sequence[PodView], t_us: int) -> int:
+        """Record that pending pods were created, and return the row of the first."""
+        first = row = len(self._t_create)
+        for pod in pods:
+            self._row[pod.uid] = row
+            self._t_create.append(t_us)
+            row += 1
+        self._unwritten += pods
+        self.pending += row - first
+        if len(self._unwritten) >= BLOCK:
             self._write()
-            if row == self._room:
-                self._grow()
-        self._row[pod.uid] = row
-        self._t_create.append(t_us)
-        self._unwritten.append(pod)
-        self.pending += 1
-        return row
+        while row > self._room:
+            self._grow()
+        return first
 
     def _write(self) -> None:
         """Append names and specs of the latest pods to the columns."""
@@ -189,16 +194,36 @@ class PodLog:
             return None
         return self._t_scheduled[row], self._node[row]
 
-    def started(self, row: int, node: str, t_us: int) -> None:
-        """Record that a pod was bound and runs at once."""
-        self._bound(row, node, t_us)
-        self._t_running[row] = t_us
+    def placed(self, pods: Sequence[PodRow]) -> None:
+        """Record that the first attempts of pods have found nodes."""
+        for pod in pods:
+            self._attempts[pod.number] = 1
 
-    def finished(self, row: int, replica: int, t_us: int, useful_ns: int, wasted_ns: int) -> None:
-        """Record that the first attempt of a replica has done all its work."""
-        self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = t_us
-        self._replica[row], self._useful_ns[row], self._wasted_ns[row] = replica, useful_ns, wasted_ns
-        self.running -= 1
+    def started(self, pods: Sequence[PodRow], t_us: int) -> None:
+        """Record that pods were bound and run at once."""
+        node, scheduled = self._node, self._outcome.code("scheduled")
+        for pod in pods:
+            row = pod.number
+            self._t_scheduled[row] = self._t_running[row] = t_us
+            node.codes[row], self._outcome.codes[row], self._reason.codes[row] = (
+                node.code(pod.node_name),
+                scheduled,
+                NEVER,
+            )
+        count = len(pods)
+        self.pending -= count
+        self.running += count
+        self.scheduled += count
+
+    def finished(self, pods: Sequence[PodRow], t_us: int, useful_ns: int, wasted_ns: int, *, purged: bool) -> None:
+        """Record that the first attempts of replicas have done all their work, and whether the pods are gone too."""
+        for pod in pods:
+            row = pod.number
+            self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = t_us
+            self._replica[row], self._useful_ns[row], self._wasted_ns[row] = pod.index, useful_ns, wasted_ns
+            if purged:
+                del self._row[pod.uid]
+        self.running -= len(pods)
 
     def succeeded(self, uid: str, t_us: int) -> None:
         """Record that a running pod has succeeded."""

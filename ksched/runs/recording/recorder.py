@@ -7,7 +7,7 @@ latency of clients, and costs the simulated cluster nothing.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -35,6 +35,7 @@ from ksched.traces.trace import column, valid
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
+    from ksched.runs.direct.pod_row import PodRow
 
 
 class SampleLog:
@@ -148,6 +149,12 @@ class Recorder:
         self.pods.attempted(decision.pod, decision.attempt, None)
         if decision.attempt > 1:
             self.failures.placed(decision.pod.uid)
+
+    def placed(self, pods: Sequence[PodRow]) -> None:
+        """Do :meth:`decided` for first attempts that found nodes, in a timed replay that keeps no decisions."""
+        self.decisions.attempts += len(pods)
+        self.requests.sent(self._kernel.now, len(pods))
+        self.pods.placed(pods)
 
     def finish(self) -> None:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
