@@ -14,6 +14,8 @@ _NO_GROUP = "waiting for pods's {} {!r} to appear in scheduling queue"
 
 def quorum(objects: Listers, pod: PodView) -> int:
     """Return the minimum size of the pod's gang less the members that have succeeded; at least 1."""
+    if pod.gang is None:
+        return max(pod.gang_min, 1)
     name = GroupName.of(pod)
     if name is not None and not isinstance(policy := group_policy(objects, name), str):
         least = 1 if policy.gang is None else policy.gang.min_count or 1

@@ -137,7 +137,7 @@ class GangMembers:
         self._changed(pod)
         self._gangs.record_success(pod, *others)
         if (jobs := self._scheduler.jobs) is not None:
-            jobs.touch(jobs.planner.store.gang_of(pod))
+            jobs.quorum_changed(pod)
         if pending := self._gangs.pending(pod):
             self._scheduler.progress.version += 1
             self._scheduler.queue.activate(pending)

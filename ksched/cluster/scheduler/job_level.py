@@ -11,7 +11,8 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial, reduce
 from math import inf
-from typing import TYPE_CHECKING, Protocol
+from operator import add, attrgetter
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import numpy as np
 
@@ -39,8 +40,20 @@ if TYPE_CHECKING:
 _PATIENCE = 90 * SECOND
 """How long a start waits for stopped pods to terminate and to be replaced."""
 _NOT_BLOCKED = (inf, -inf)
+_POSITION = attrgetter("position")
 _MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
+
+
+class _Awaited(NamedTuple):
+    """The policies have promised to change nothing until there is capacity for this ``job``; None stands for any.
+
+    Jobs from the id ``first_new`` on have arrived since. ``free`` is at least the cluster's total of each resource.
+    """
+
+    job: Job | None
+    first_new: int
+    free: list[int]
 
 
 class Workers(Protocol):
@@ -80,6 +93,10 @@ class JobLevel:
         self._stalled: dict[Job, None] = {}
         self._blocked = _NOT_BLOCKED
         """The id from which, and the priority up to which, jobs need no plan because they can only wait."""
+        self._may_skip_plans = frameworks[0].direct_choice() is not None and not self._asks_post_filters
+        self._awaited: _Awaited | None = None
+        self._needs_check = False
+        """Whether a plan is needed if the awaited capacity is free."""
         self._arrived: dict[Job, None] = {}
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
@@ -115,10 +132,13 @@ class JobLevel:
                 self.add(other)
             else:
                 self._store.add(other, self._kernel.now, job)
-        first_new, priority = self._blocked
+        (first_new, priority), awaited = self._blocked, self._awaited
         if job.id >= first_new and pod.priority <= priority and not spec.node_name:
             self._arrived[job], self._needs_step = None, True
             self.resume()
+        elif awaited is not None and awaited.job is None and job.id >= awaited.first_new and not spec.node_name:
+            self._arrived[job] = None
+            self._check_capacity()
         else:
             self.replan()
         return True
@@ -127,6 +147,8 @@ class JobLevel:
         """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
         uid, node = new.metadata.uid or "", new.spec.node_name
         job = self._store.by_pod.get(uid)
+        if old.spec.containers is not new.spec.containers or new.status.reports_resources:
+            self._awaited = None  # a resize may free capacity
         if job is None:
             if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
                 self._scheduler.queue.delete(uid)
@@ -153,10 +175,14 @@ class JobLevel:
 
     def remove(self, *pods: PodView, succeeded: bool = False) -> None:
         """Forget pods that have finished or were deleted; they may be known to have ``succeeded``."""
+        only_frees = self._awaited is not None
         for pod in pods:
             uid = pod.uid
-            if (job := self._store.by_pod.get(uid)) is not None:
+            if (job := self._store.by_pod.get(uid)) is None:
+                only_frees = False
+            else:
                 interrupted = pod.is_leaving
+                only_frees = only_frees and not (interrupted or job.curve) and len(job.nodes) == len(job.pods)
                 if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
                     job.vacated.append(job.nodes[uid])
                     self._vacating[job] = None
@@ -164,7 +190,23 @@ class JobLevel:
             self.planner.leaving.pop(uid, None)
             self.reports.attempts.pop(uid, None)
         self._offered.clear()
-        self.replan()
+        if only_frees and self._awaited is not None:
+            free, shapes = self._awaited.free, self._capacity.shapes_of(list(pods))
+            for shape in set(shapes):
+                requests = map(shapes.count(shape).__mul__, self._capacity.requests[shape].tolist())
+                free[:] = map(add, free, requests)
+            self._check_capacity()
+        else:
+            self.replan()
+
+    def quorum_changed(self, member: PodView) -> None:
+        """Note that a pod of a gang has succeeded."""
+        job = self._store.gang_of(member)
+        if job is None or self._awaited is None or job.curve or job.queued or len(job.nodes) < len(job.pods):
+            self.touch(job)
+        else:
+            self._store.dirty[job] = None
+            self._check_capacity()
 
     def touch(self, job: Job | None) -> None:
         """Plan again, because a job's quorum or reserved nodes have changed."""
@@ -177,6 +219,13 @@ class JobLevel:
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
         self._needs_plan = self._needs_step = True
+        self._awaited = None
+        self.reports.version += 1
+        if not self._is_scheduled:
+            self.resume()
+
+    def _check_capacity(self) -> None:
+        self._needs_check = self._needs_step = True
         self.reports.version += 1
         if not self._is_scheduled:
             self.resume()
@@ -205,17 +254,18 @@ class JobLevel:
 
     def _step(self) -> None:
         if self._scheduler.is_idle:
-            self._check_admitted()
+            if self._admitted:
+                self._check_admitted()
             if self._vacating:
                 self._keep_sizes()
             self._release_workers()
-            while not self._admit_next() and self._needs_plan and self._scheduler.is_idle:
+            while not self._admit_next() and self._is_plan_due() and self._scheduler.is_idle:
                 self._plan()
                 if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
                     self._needs_step = True
                     break
             else:
-                self._needs_step = self._needs_plan or bool(self._admitted)
+                self._needs_step = self._needs_plan or self._needs_check or bool(self._admitted)
             if not self._admitted:
                 self._store.sync(self._kernel.now)
                 if self._arrived and not self._needs_plan:
@@ -224,21 +274,30 @@ class JobLevel:
         self._is_scheduled = False
         self._scheduler.wake()
 
+    def _is_plan_due(self) -> bool:
+        if self._needs_check and not self._needs_plan:
+            self._needs_check = False
+            self._store.sync(self._kernel.now)
+            awaited = None if self.planner.preempts_by_priority or self._capacity.has_means else self._awaited
+            self._needs_plan = (
+                awaited is None or bool(self._store.stalled) or self._store.may_start(awaited.free, awaited.job)
+            )
+        return self._needs_plan
+
     def _plan(self) -> None:
         planner, now = self.planner, self._kernel.now
         if self._stalled:
             self._review_stalled()
         if planner.leaving:
             planner.leaving = {uid: pod for uid, pod in planner.leaving.items() if pod.expires > now}
-        self._needs_plan = False
+        self._needs_plan = self._needs_check = False
         plan, jobs = self.make_plan(now)
         self._planned_for, planned_before = self._table_version(), self._planned_for
         self._as_planned = self._planned_for
         self._count_plan(len(jobs))
-        reserves = bool(planner.leaving or planner.starting) or any(
-            change.stops or change.limits is not None or plan.sizes[row] > jobs.pods[row]
-            for row, change in plan.changes.items()
-        )
+        reserves = bool(planner.leaving or planner.starting)
+        for row, change in plan.changes.items():
+            reserves |= change.stops or change.limits is not None or len(change.placement.rows) > jobs.pods.item(row)
         if reserves:
             self.reports.report_preemptions(plan, jobs)
         for row, change in plan.changes.items():
@@ -247,10 +306,14 @@ class JobLevel:
             self._admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
         self._arrived.clear()
-        is_settled = not (reserves or self._stalled or self._asks_post_filters) and len(planner.policies) == 1
-        priority = plan.blocked_priority
-        self._blocked = (self._store.next_id, priority) if is_settled and priority is not None else _NOT_BLOCKED
-        self._needs_plan |= plan.repeats and bool(plan.changes)
+        is_settled = not (reserves or self._stalled or self._asks_post_filters)
+        priority = plan.blocked_priority if is_settled and len(planner.policies) == 1 else None
+        self._blocked = _NOT_BLOCKED if priority is None else (self._store.next_id, priority)
+        self._awaited = None
+        if is_settled and self._may_skip_plans and plan.only_starts == len(planner.policies):
+            blocked = None if priority is None or plan.blocked is None else jobs.record(plan.blocked)
+            self._awaited = _Awaited(blocked, self._store.next_id, self._capacity.totals(plan.free).tolist())
+        self._needs_check = plan.repeats and bool(plan.changes)
         if self._asks_post_filters and plan.changes:
             self._needs_plan |= self._planned_for != planned_before  # to offer the jobs that are left
         elif self._asks_post_filters and not planner.starting:
@@ -274,7 +337,7 @@ class JobLevel:
                 self._add_to_queue(job, job.held_back())
 
     def _table_version(self) -> list[int]:
-        return [log.position for log in self._capacity.table.logs.values()]
+        return list(map(_POSITION, self._capacity.table.logs.values()))
 
     def _count_plan(self, jobs: int) -> None:
         instant = self._kernel.now // MILLISECOND
@@ -342,7 +405,10 @@ class JobLevel:
         for job in [first] if is_plain else list(starting):
             if (start := job.start) is None:
                 continue
-            pods = sorted(job.held_back(), key=lambda pod: pod.uid in job.workers)[: len(start.nodes)]
+            pods = job.held_back()
+            if job.workers:
+                pods.sort(key=lambda pod: pod.uid in job.workers)
+            del pods[len(start.nodes) :]
             is_complete = len(pods) == len(start.nodes)
             if is_complete and self._confine(job, start, pods):
                 job.start = None
@@ -404,7 +470,7 @@ class JobLevel:
         """Compare where the last admitted pods went with the plan."""
         admitted, self._admitted = self._admitted, []
         for job, start, uids in admitted:
-            nodes = [node for node in map(self._capacity.table.node_of, uids) if node is not None]
+            nodes = sorted(filter(None, map(self._capacity.table.node_of, uids)))
             if len(nodes) < len(uids) and job.queued:
                 self.touch(job)
                 self._cancel_unreserved()
@@ -412,9 +478,9 @@ class JobLevel:
                     self._kernel.call_later(SECOND, self._retry, uids)
                 if start.limits is not None:
                     self.planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
-            elif len(self._capacity.examples) > 1 and sorted(nodes) != sorted(start.nodes):
+            elif len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
                 self._needs_plan = True  # other jobs may fit now
-            elif self.planner.starting and not self._capacity.shares_gpus and sorted(nodes) == sorted(start.nodes):
+            elif self.planner.starting and not self._capacity.shares_gpus and nodes == sorted(start.nodes):
                 self._note_as_planned(start)
         self._limits.clear()
 
@@ -439,7 +505,8 @@ class JobLevel:
         job.start = None
         self.planner.starting.pop(job, None)
         self._store.dirty[job] = None
-        self._delete_workers(job, lambda uid: uid not in job.nodes)
+        if job.workers:
+            self._delete_workers(job, lambda uid: uid not in job.nodes)
 
     def _fits(self, job: Job, free: Int64Array) -> bool:
         shapes = job.shapes_at(max(job.min_size, len(job.nodes) + 1))[len(job.nodes) :]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
+from itertools import compress
+from operator import le
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -36,7 +38,8 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
         request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
     """
     if 0 in request.tolist():
-        free, request = free[request > 0], request[request > 0]
+        rows = request.nonzero()[0]
+        free, request = free.take(rows, 0), request.take(rows)
     counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
     return counts
 
@@ -78,7 +81,7 @@ class Capacity:
         self._kinds = np.zeros(16, dtype=np.intp)
         """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
         self._first_of_kind: dict[Hashable, int] = {}
-        self._has_means = False
+        self.has_means = False
         self.shares_gpus = False
         self.required_labels: dict[str, Labels] = {}
         """The labels that a job policy requires of a pod's node, by uid."""
@@ -86,7 +89,7 @@ class Capacity:
     def shape_of(self, pod: PodView) -> int:
         """Return a pod's shape."""
         labels = self.required_labels.get(pod.uid, ())
-        is_apart = ONE_PER_NODE_LABEL in pod.labels and "OnePodPerNode" in self._filters
+        is_apart = "OnePodPerNode" in self._filters and ONE_PER_NODE_LABEL in pod.labels
         by_spec = self._apart_by_spec if is_apart else self._by_spec
         shape = None if labels else by_spec.get(pod.info)
         if shape is None:
@@ -106,6 +109,19 @@ class Capacity:
                 by_spec[pod.info] = shape
         return shape
 
+    def shapes_of(self, pods: list[PodView]) -> list[int]:
+        """Return :meth:`shape_of` for the pods of a job, which mostly differ in nothing that it reads."""
+        first, shape = pods[0], self.shape_of(pods[0])
+        if len(pods) == 1:
+            return [shape]
+        if self.required_labels:
+            return list(map(self.shape_of, pods))
+        if "OnePodPerNode" in self._filters:
+            return [
+                shape if pod.info is first.info and pod.labels is first.labels else self.shape_of(pod) for pod in pods
+            ]
+        return [shape if pod.info is first.info else self.shape_of(pod) for pod in pods]
+
     def mean_shape(self, shapes: list[int]) -> int:
         """Return a shape with the mean request of a job's pods."""
         first = shapes[0]
@@ -113,7 +129,7 @@ class Capacity:
             return first
         mean = dict(zip(self.resources, (self.requests[shapes].sum(axis=0) // len(shapes)).tolist(), strict=True))
         shape = self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
-        self._kinds[shape], self._has_means = -1, True
+        self._kinds[shape], self.has_means = -1, True
         return shape
 
     def _number(self, key: Hashable, requests: Mapping[str, int], constraints: _Constraints, pod: PodView) -> int:
@@ -138,9 +154,16 @@ class Capacity:
         """Return the free amounts now or in an ``empty`` cluster, int64[resources, nodes]."""
         nodes = NodeView(self.table)
         if CLAIMED_GPUS not in self.resources:
-            return np.array((nodes.allocatable_of if empty else nodes.free_of)(self.resources))
+            return np.array(nodes.allocatable_of(self.resources)) if empty else nodes.free_of(self.resources)
         amount, gpus = (nodes.allocatable, nodes.devices.capacity) if empty else (nodes.free, nodes.devices.milli_free)
         return np.array([gpus if name == CLAIMED_GPUS else amount(name) for name in self.resources])
+
+    @staticmethod
+    def totals(free: Int64Array) -> Int64Array:
+        """Add up the ``free`` amounts of the nodes that are not overcommitted, int64[resources]."""
+        usable = np.maximum(free, 0)
+        totals: Int64Array = usable[:, 0] if usable.shape[1] == 1 else np.add.reduce(usable, 1)
+        return totals
 
     def placement(self, nodes: Sequence[str], shapes: list[int]) -> Placement:
         """Look up the rows of named nodes."""
@@ -150,7 +173,8 @@ class Capacity:
     def add(self, free: Int64Array, placement: Placement, sign: int = 1) -> None:
         """Add the requests of placed pods to ``free``, or subtract them."""
         if len(placement.rows) == 1 and placement.rows[0] >= 0:
-            free[:, placement.rows[0]] += sign * self.requests[placement.shapes[0]]
+            node = free[:, placement.rows[0]]
+            (np.add if sign > 0 else np.subtract)(node, self.requests[placement.shapes[0]], node)
         elif placement.rows and self.table.n:
             rows = np.array(placement.rows)
             np.add.at(free.T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
@@ -209,14 +233,17 @@ class Capacity:
     @property
     def is_one_pool(self) -> bool:
         """Whether the totals alone tell what fits: there is one node, and any pod may use it and share it."""
-        is_plain = self.table.n == 1 and len(self._first_of_kind) == 1 and not (self.shares_gpus or self.apart)
-        is_plain = is_plain and not self._has_means
-        return is_plain and bool(self.eligible(0)[0])
+        if self.table.n != 1 or len(self._first_of_kind) != 1 or self.shares_gpus or self.apart or self.has_means:
+            return False
+        return bool(self.eligible(0).item(0))
 
     def fit(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False
     ) -> list[int]:
         """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
+        if len(shapes) == 1 and limits is None and self.is_one_pool:
+            request = self.requests[shapes[0]].tolist()
+            return [0] if all(compress(map(le, request, free.ravel().tolist()), request)) else []
         if not shapes or shapes.count(shapes[0]) == len(shapes):
             return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
         left, unused = free.copy(), None if limits is None else limits.copy()

@@ -53,7 +53,7 @@ class JobPlan:
         self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
         self.size_limits: Int64Array = jobs.gather("limit")
-        if planner.allocates:
+        if planner.store.stalled and planner.allocates:
             np.copyto(self.size_limits, self.sizes, where=jobs.stalled)
         self.reasons: Int64Array = np.zeros(len(jobs), dtype=np.int64)
         self.memories: dict[Hashable, FloatArray] = {}
@@ -61,6 +61,8 @@ class JobPlan:
         self.repeats = False
         self.blocked_priority: int | None = None
         """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
+        self.only_starts = 0
+        """The number of policies that promise to change nothing until the free totals suffice for a waiting job."""
         self.given_order: IntArray | None = None
         self.blocked: int | None = None
         """The row at which :meth:`fill` stopped because of head-of-line blocking."""
@@ -74,7 +76,8 @@ class JobPlan:
     def order(self) -> IntArray:
         """The order last given to :meth:`fill`; before that, by priority and submission."""
         if self.given_order is None:
-            self.given_order = np.argsort(-self._jobs.priority, kind="stable")
+            is_flat = len(self._planner.store.priorities) == 1
+            self.given_order = np.arange(len(self.sizes)) if is_flat else (-self._jobs.priority).argsort(kind="stable")
         return self.given_order
 
     @order.setter
@@ -115,11 +118,12 @@ class JobPlan:
 
     def may_fit(self, rows: IntArray) -> BoolArray:
         """Rule out jobs by the total and the largest free amounts: a quick necessary condition for :meth:`start`."""
-        free, requests = np.maximum(self.free, 0), self.capacity.requests.take(self._jobs.shape[rows], axis=0)
-        fits = requests * self.missing(rows)[:, None] <= np.add.reduce(free, axis=1)
-        if free.shape[1] != 1:
-            fits &= requests <= np.maximum.reduce(free, axis=1, initial=0)
-        return np.asarray(fits.all(axis=1))
+        requests = self.capacity.requests.take(self._jobs.shape[rows], 0)
+        fits = requests * self.missing(rows)[:, None] <= self.capacity.totals(self.free)
+        if self.free.shape[1] != 1:
+            fits &= requests <= np.maximum.reduce(self.free, axis=1, initial=0)
+        possible: BoolArray = np.logical_and.reduce(fits, 1)
+        return possible
 
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
         """Refine :meth:`may_fit` node by node, which rules out a backlog that only fragmentation keeps waiting."""
@@ -143,40 +147,42 @@ class JobPlan:
             count: Stop after this many starts.
         """
         jobs, started = self._jobs, list[int]()
-        self.order = order = self._rows(order)
+        rows = self.given_order = order if order is self.given_order else self._rows(order)
         head_of_line |= self._planner.backfills
-        eligible = self.waiting | (jobs.stalled & ~jobs.running) if head_of_line else self.waiting
-        positions = eligible[order].nonzero()[0]
-        running = (self.sizes[order] > 0).nonzero()[0] if preempt else _NO_ROWS
+        has_stalled = head_of_line and self._planner.store.stalled
+        eligible = self.waiting | (jobs.stalled & ~jobs.running) if has_stalled else self.waiting
+        positions = eligible[rows].nonzero()[0]
+        running = (self.sizes[rows] > 0).nonzero()[0] if preempt else _NO_ROWS
         while len(positions) and len(started) != count:
-            position, positions = positions[0], positions[1:]
-            row = order.item(position)
+            position, positions = positions.item(0), positions[1:]
+            row = rows.item(position)
             if preempt and not self.sizes[row] and position in running:
                 continue  # it has just been preempted
-            later = order[running[running > position][::-1]] if preempt else None
+            later = rows[running[running > position][::-1]] if preempt else None
             victims = self.outranked(row) if later is None else self._protected_last(row, later)
             if self.start(row, victims=victims):
                 started.append(row)
-            elif head_of_line and not self.sizes[row]:
+            elif head_of_line and not self.sizes.item(row):
                 self.blocked = row
                 break
             elif not head_of_line and len(positions):
-                positions = positions[self._still_possible(row, order[positions], positions < running.max(initial=0))]
+                may_preempt = positions < running.item(-1) if len(running) else False
+                positions = positions[self._still_possible(row, rows[positions], may_preempt)]
         # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
-        for row in order[running].tolist() if started and not (head_of_line or self.capacity.shares_gpus) else ():
-            if (
-                not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]
-            ):  # a later preemption may have freed enough for it to stay
+        for row in (
+            rows[running].tolist() if started and preempt and not (head_of_line or self.capacity.shares_gpus) else ()
+        ):
+            if not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]:  # a later preemption may let it stay
                 self.start(row, jobs.size[row], among=np.bincount(jobs.nodes(row), minlength=len(self._vacated)))
         return started
 
-    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray) -> BoolArray:
+    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray | bool) -> BoolArray:
         """Rule out later jobs after one did not fit, so that a backlog costs no Python per job."""
         jobs = self._jobs
         if self._planner.preempts_by_priority and self.sizes.any():
             may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
-        possible = self.may_fit(rows) | may_preempt if may_preempt.any() else self.may_fit_on_nodes(rows)
-        if self.room(failed).sum() < self.missing(failed):
+        possible = self.may_fit(rows) | may_preempt if np.count_nonzero(may_preempt) else self.may_fit_on_nodes(rows)
+        if np.count_nonzero(possible) and self.room(failed).sum() < self.missing(failed):
             alike = (jobs.shape[rows] == jobs.shape[failed]) & (jobs.priority[rows] <= jobs.priority[failed])
             possible &= ~(alike & (self.missing(rows) >= self.missing(failed)))
         return possible
@@ -220,7 +226,7 @@ class JobPlan:
             among: The nodes to use, bool[nodes], or the most pods on each, int[nodes].
             victims: Rows to suspend as far as necessary, in this order.
         """
-        victims = self._rows(victims)
+        victims = _NO_ROWS if victims is _NO_ROWS else self._rows(victims)
         if len(victims):
             victims = victims[(self.sizes[victims] > 0) & (victims != row)]
         return self._start(int(row), size, among, victims) is None
@@ -392,8 +398,8 @@ class JobPlan:
         return bool(((left >= 0) | (left == free)).all())
 
     def _set(self, row: int, change: Change) -> None:
-        before = self.placement(row)
-        if before.rows:
+        if self.sizes.item(row):
+            before = self.placement(row)
             self.capacity.add(self.free, before)
             self._vacated[[node for node in before.rows if node >= 0]] |= change.stops
         self.capacity.add(self.free, change.placement, -1)
@@ -407,9 +413,7 @@ class JobPlan:
         return (among * size if among.dtype.kind == "b" else among).astype(np.int64)
 
     def _rows(self, rows: npt.ArrayLike) -> IntArray:
-        if rows is _NO_ROWS:
-            return _NO_ROWS
-        array = np.atleast_1d(rows)
+        array = rows if type(rows) is np.ndarray and rows.ndim else np.atleast_1d(rows)
         if not array.size:
             return _NO_ROWS
         if array.dtype.kind == "b" and array.shape == self.sizes.shape:

@@ -50,6 +50,7 @@ class Planner:
         self.policies = sorted(policies, key=lambda policy: JOB_STAGES.index(job_stage(policy)))
         self.allocates = job_stage(self.policies[-1]) != "admit"
         """Whether a policy hands out capacity. Otherwise each job that is not held goes to the scheduling queue."""
+        self._admitting = [policy for policy in self.policies if job_stage(policy) == "admit"]
         self.backfills = job_stage(self.policies[-1]) == "backfill"
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = Capacity(framework.table, framework.profile)
@@ -86,12 +87,11 @@ class Planner:
         self.store.sync(now)
         jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
         plan = JobPlan(self, jobs, now)
-        for policy in self.policies if len(jobs) else ():
-            if len(nodes) or job_stage(policy) == "admit":
-                plan.policy = policy
-                sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
-                if sizes is not None:
-                    _apply_sizes(plan, jobs, sizes)
+        for policy in (self.policies if nodes.n else self._admitting) if len(jobs.slots) else ():
+            plan.policy = policy
+            sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
+            if sizes is not None:
+                _apply_sizes(plan, jobs, sizes)
         if plan.policy is self._topology is self.policies[-1]:
             plan.fill(plan.order)
         for key, values in plan.memories.items():
@@ -111,7 +111,7 @@ class Planner:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
             capacity.add(free, left := capacity.placement(nodes, list(shapes)))
             vacated[[row for row in left.rows if row >= 0]] = True
-        if starts := [job.start for job in self.starting if job.start is not None]:
+        if self.starting and (starts := [job.start for job in self.starting if job.start is not None]):
             names = [node for start in starts for node in start.nodes]
             capacity.add(free, capacity.placement(names, [shape for start in starts for shape in start.shapes]), -1)
         return free, vacated

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from math import inf
+from operator import le
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -29,9 +30,20 @@ _FIXED = np.dtype(
 _STATE = np.dtype(
     [(name, np.int64) for name in ("shape", "size", "min_size", "pods", "max_size", "limit", "since")]
     + [(name, np.float64) for name in ("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate")]
-    + [("admitted", np.int64), ("stalled", np.bool_), ("elastic", np.bool_), ("listed", np.bool_)],
+    + [
+        ("admitted", np.int64),
+        ("needed", np.int64),
+        ("stalled", np.bool_),
+        ("elastic", np.bool_),
+        ("listed", np.bool_),
+    ],
     align=True,
 )
+_BLANK = np.zeros(1, _STATE).item(0)
+_NOT_WAITING = 1 << 40
+"""The pods ``needed`` by a job that cannot start or grow: more than any cluster has slots for."""
+_FEW_JOBS = 24
+"""Up to this many waiting jobs, a loop is quicker than arrays."""
 _MAX_ABSENT = 10_000
 """Interrupted jobs without pods whose age and service are kept for their replacements."""
 
@@ -117,6 +129,9 @@ class JobStore:
         self.by_slot: dict[int, Job] = {}
         self.by_pod: dict[str, Job] = {}
         self.dirty: dict[Job, None] = {}
+        self.waiting: dict[Job, list[int]] = {}
+        """The jobs that can start or grow, with the least amounts that this takes."""
+        self.stalled: set[Job] = set()
         self.changed: set[int] = set()
         """The ids of jobs that changed since the last plan."""
         self.hidden: set[int] = set()
@@ -135,7 +150,9 @@ class JobStore:
         self._absent: dict[Job, None] = {}
         self.next_id = 0
         self._order: IntArray = np.empty(0, dtype=np.intp)
-        self._entered: set[int] = set()
+        self._entered: dict[Job, None] = {}
+        self._last_listed = -1
+        """The highest id that has been in ``_order``."""
         self._have_left = False
         self._free_slots: list[int] = []
 
@@ -211,7 +228,7 @@ class JobStore:
             self.memory = {name: (_doubled(values), initial) for name, (values, initial) in self.memory.items()}
         for values, initial in self.memory.values():
             values[slot] = initial
-        if pod.spec.node_name:
+        if pod.info.spec.node_name:
             pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
         curve = ScalingCurve.of(pod.annotations) if self.can_grow else None
         job = self._by_key[key] = self.by_slot[slot] = Job(key, self.next_id, slot, pod, curve)
@@ -229,8 +246,9 @@ class JobStore:
             now / SECOND,
             *[inf if time is None else time for time in times],
         )
-        self.state[slot] = 0
-        self.columns["done_s"][slot] = -self.start_overhead_s
+        self.state[slot] = _BLANK
+        if self.start_overhead_s:
+            self.columns["done_s"][slot] = -self.start_overhead_s
         return job
 
     def charge_restart(self, job: Job, now: int, overhead_s: float, saves_every_s: float = 0) -> None:
@@ -260,7 +278,9 @@ class JobStore:
 
     def _drop(self, job: Job) -> None:
         self._absent.pop(job, None)
-        self.columns["listed"][job.slot], self._have_left = False, True
+        self.waiting.pop(job, None)
+        self.stalled.discard(job)
+        self.columns["listed"][job.slot], job.is_listed, self._have_left = False, False, True
         del self._by_key[job.key], self.by_slot[job.slot]
         self._free_slots.append(job.slot)
 
@@ -272,7 +292,7 @@ class JobStore:
             else:
                 job.nodes.pop(uid, None)
         if job.start is None and len(job.pods) > len(job.workers):
-            job.shapes = [capacity.shape_of(job.pods[uid]) for uid in job.nodes | job.pods if uid not in job.workers]
+            job.shapes = capacity.shapes_of([job.pods[uid] for uid in job.nodes | job.pods if uid not in job.workers])
             job.own, job.min_size = len(job.shapes), quorum(self._objects, pod)
             if job.submitted and job.own >= job.min_size:
                 job.shapes, job.min_size = job.shapes_at(max(job.submitted, job.own)), pod.gang_min
@@ -280,39 +300,61 @@ class JobStore:
         placed, pods, is_listed = len(job.nodes), len(job.shapes), bool(job.pods or job.start)
         size = placed + (len(job.start.nodes) if job.start else 0)
         max_size = max(int(pods * job.curve.multiples[-1]), size) if job.curve else pods
-        admitted = len(job.nodes | job.queued)
-        since, ran, service, done, *rates = self.state.item(job.slot)[6:13]
+        admitted = len(job.nodes | job.queued) if job.queued else placed
+        limit = size if pods < job.min_size else max_size
+        shape, needed = capacity.mean_shape(job.shapes), _NOT_WAITING
+        if is_listed and size < limit and size < pods:
+            needed, request = max(job.min_size - size, 1), capacity.requests[shape].tolist()
+            self.waiting[job] = request if needed == 1 else [needed * amount for amount in request]
+        else:
+            self.waiting.pop(job, None)
+        (self.stalled.add if admitted > placed else self.stalled.discard)(job)
+        since, ran, service, done, ran_rate, service_per_s, done_rate = self.state.item(job.slot)[6:13]
         elapsed = (now - since) / SECOND
         self.state[job.slot] = (
-            *(capacity.mean_shape(job.shapes), size, job.min_size, pods, max_size),
-            *(size if pods < job.min_size else max_size, now),
-            *(ran + rates[0] * elapsed, service + rates[1] * elapsed, done + rates[2] * elapsed),
-            *(placed > 0, placed * service_rate(pod), job.curve.at(placed / pods) if job.curve else placed > 0),
-            *(admitted, admitted > placed, job.curve is not None, is_listed),
-        )
+            shape, size, job.min_size, pods, max_size, limit, now,
+            ran + ran_rate * elapsed, service + service_per_s * elapsed, done + done_rate * elapsed,
+            placed > 0, placed and placed * service_rate(pod), job.curve.at(placed / pods) if job.curve else placed > 0,
+            admitted, needed, admitted > placed, job.curve is not None, is_listed,
+        )  # fmt: skip
         self.changed.add(job.id)
         if not is_listed:
             self._absent[job], self._have_left = None, True
         elif not job.is_listed:
-            self._entered.add(job.slot)
+            self._entered[job] = None
         job.is_listed = is_listed
 
     def slots(self) -> IntArray:
         """Return the slots of the present jobs in order of submission."""
         order, listed = self._order, self.columns["listed"]
         if self._entered:
-            entered = np.array([slot for slot in self._entered if listed[slot]], dtype=np.intp)
-            listed[entered] = False  # a reused slot is still at its old position
-            order = np.concatenate([order[listed[order]], entered])
-            listed[entered] = True
-            self._order = order[self.columns["id"][order].argsort(kind="stable")]
-            self._entered.clear()
+            jobs, self._entered = [job for job in self._entered if job.is_listed], {}
+            entered, ids = [job.slot for job in jobs], [self._last_listed, *[job.id for job in jobs]]
+            if self._have_left:
+                for slot in entered:
+                    listed[slot] = False  # a reused slot is still at its old position
+                order = order[listed[order]]
+                for slot in entered:
+                    listed[slot] = True
+            order = self._order = np.concatenate((order, entered)) if entered else order
+            if ids != sorted(ids):
+                self._order = order[self.columns["id"][order].argsort(kind="stable")]
+            self._last_listed = max(ids)
         elif self._have_left:
             self._order = order[listed[order]]
         self._have_left = False
         if self.hidden:
             return self._order[np.isin(self.fixed["id"][self._order], list(self.hidden), invert=True)]
         return self._order
+
+    def may_start(self, free: list[int], only: Job | None = None) -> bool:
+        """Return whether these ``free`` totals suffice for some waiting job, or for ``only`` this one."""
+        if only is not None or len(self.waiting) <= _FEW_JOBS:
+            demands = self.waiting.values() if only is None else [self.waiting.get(only, ())]
+            return any(all(map(le, demand, free)) for demand in demands)
+        slots, requests = self.slots(), self.capacity.requests[:, : len(free)]
+        fits = requests.take(self.columns["shape"][slots], 0) * self.columns["needed"][slots][:, None] <= free
+        return bool(fits.all(axis=1).any())
 
     def placement(self, job: Job) -> Placement:
         """Return where a job's pods are or are about to be."""

@@ -19,10 +19,11 @@ from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
 GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
+_DERIVED = frozenset({*TEXT_COLUMNS, "ran_s", "service", "done_s"})
 
 
 def _read_only(values: AnyArray) -> AnyArray:
-    values.setflags(write=False)
+    values.setflags(False)
     return values
 
 
@@ -38,7 +39,8 @@ class _Column:
     def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
         if jobs is None:
             return self
-        values = vars(jobs)[self._name] = _read_only(jobs.gather(self._name))
+        values = jobs.__dict__[self._name] = jobs.gather(self._name)
+        values.setflags(False)
         return values
 
 
@@ -82,13 +84,13 @@ class JobTable:
     def gather(self, name: str) -> AnyArray:
         """Return a writable copy of a stored column."""
         columns, slots = self._store.columns, self.slots
+        if name not in _DERIVED:
+            return columns[name][slots]
         if name in TEXT_COLUMNS:
             names, codes = self.groups(name)
             return np.array(names, dtype=np.str_)[codes]
-        values: AnyArray = columns[name][slots]
-        if name in ("ran_s", "service", "done_s"):
-            values += columns[f"{name}_rate"][slots] * ((self._now - columns["since"][slots]) / SECOND)
-        return values
+        elapsed = (self._now - columns["since"][slots]) / SECOND
+        return np.asarray(columns[name][slots] + columns[f"{name}_rate"][slots] * elapsed)
 
     def record(self, row: Any) -> Job:
         """Return the scheduler's own record of a job, which is not part of the plugin contract."""
@@ -108,9 +110,10 @@ class JobTable:
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
         estimates = self.gather("estimate_s")
-        estimates = np.where(np.isinf(estimates), self.requested_s, estimates)
-        if np.isinf(estimates).any():
-            note("estimate", "estimated_run_s")
+        if np.count_nonzero(is_unknown := np.isinf(estimates)):
+            estimates = np.where(is_unknown, self.requested_s, estimates)
+            if np.count_nonzero(np.isinf(estimates)):
+                note("estimate", "estimated_run_s")
         return _read_only(estimates)
 
     @cached_property

@@ -15,6 +15,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched_plugins.backfilling.forecast import US, CapacityForecast
@@ -54,33 +55,33 @@ class Backfill:
         return self._reservations != 0
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        starts = plan.memory("reservation", math.nan)
-        is_waiting = plan.waiting
-        if not (np.count_nonzero(is_waiting) or np.count_nonzero(jobs.stalled)):
-            starts[:] = math.nan
-            return
-        if self._reservations is not None or not np.isfinite(starts[is_waiting]).any():
-            plan.fill(plan.order, head_of_line=True)
-            is_waiting = plan.waiting if plan.changes else is_waiting
-        starts[~is_waiting] = math.nan
-        waiting = plan.order[is_waiting[plan.order]]
-        if not len(waiting):
-            return
         if self._reservations is None:
-            if not plan.changes:
-                self._conservative(plan, jobs, waiting, len(nodes))
-        elif not (fitting := plan.may_fit_on_nodes(waiting)).any():
+            self._plan_conservative(plan, jobs, len(nodes))
             return
-        elif not plan.changes:
-            self._easy(plan, jobs, waiting, fitting, self._reservations)
-        plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
+        plan.only_starts += is_shipped(self)
+        plan.fill(plan.order, head_of_line=True)
+        waiting = plan.order[plan.waiting[plan.order]]
+        if len(waiting) and np.count_nonzero(fitting := plan.may_fit_on_nodes(waiting)):
+            if not plan.changes:
+                self._easy(plan, jobs, waiting, fitting, self._reservations)
+            plan.repeat()  # a forecast needs to know where the scores have placed the jobs that start
+
+    def _plan_conservative(self, plan: JobPlan, jobs: JobTable, nodes: int) -> None:
+        starts = plan.memory("reservation", math.nan)
+        if not np.isfinite(starts[plan.waiting]).any():
+            plan.fill(plan.order, head_of_line=True)
+        starts[~plan.waiting] = math.nan
+        if len(waiting := plan.order[plan.waiting[plan.order]]):
+            if not plan.changes:
+                self._conservative(plan, jobs, waiting, nodes)
+            plan.repeat()
 
     def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, fitting: BoolArray, reservations: int) -> None:
         """Reserve for the first jobs, and start those of the other ``fitting`` ones that delay none of them."""
-        forecast, first = CapacityForecast(plan, jobs, np.full(len(jobs), math.nan)), 0
+        forecast, first = CapacityForecast(plan, jobs), 0
         while reservations and first < len(waiting):
             row = waiting.item(first)
-            fits = fitting[first] and forecast.fit_now(waiting[first : first + 1])[0]
+            fits = fitting.item(first) and forecast.fit_now(waiting[first : first + 1])[0]
             if fits and _start(plan, forecast, row, waiting[:first]):
                 return
             reservations -= forecast.reserve(row, later=True)
@@ -89,14 +90,14 @@ class Backfill:
         rest = rest[forecast.fit_now(rest)]
         while len(rest):
             row, rest = rest.item(0), rest[1:]
-            overlaps = forecast.overlaps(row, ahead).any()
+            overlaps = np.count_nonzero(forecast.overlaps(row, ahead))
             if overlaps and plan.changes:
                 return
             if not _start(plan, forecast, row, ahead):
                 rest = rest[~forecast.need_more(rest, row)]
             elif overlaps:
                 return
-            else:
+            elif len(rest):
                 rest = rest[plan.may_fit_on_nodes(rest)]
 
     def _conservative(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, nodes: int) -> None:
@@ -126,4 +127,4 @@ def _start(plan: JobPlan, forecast: CapacityForecast, row: int, ahead: IntArray)
     among = forecast.spare_nodes(row, ahead)
     if among is not None:
         among += np.bincount(plan.nodes(row), minlength=len(among))
-    return plan.start(row, plan.sizes[row] + plan.missing(row), among=among)
+    return plan.start(row, plan.sizes.item(row) + forecast.missing.item(row), among=among)

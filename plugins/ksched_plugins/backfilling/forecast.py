@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from functools import cached_property
-from math import inf
+from math import inf, nan
 
 import numpy as np
 
@@ -23,27 +23,33 @@ class CapacityForecast:
     checked against the nodes that the running jobs leave free at its time.
     """
 
-    def __init__(self, plan: JobPlan, jobs: JobTable, starts: FloatArray) -> None:
-        self.now = float(round(plan.now_s * US))
-        self.starts = starts
+    def __init__(self, plan: JobPlan, jobs: JobTable, starts: FloatArray | None = None) -> None:
+        self.now = now = float(round(plan.now_s * US))
         self._plan, self._jobs, self._capacity = plan, jobs, plan.capacity
-        left = np.round(jobs.left_s * US)
-        self._lengths = np.maximum(np.where(jobs.running | (left == 0), np.round(jobs.estimate_s * US), left), 1)
-        self._missing = plan.missing(slice(None))
-        requests = self._capacity.requests[jobs.shape]
-        self._demands = requests * self._missing[:, None]
-        self._running, reserved = plan.sizes.nonzero()[0], np.isfinite(starts).nonzero()[0]
-        self._ends = self.now + np.where(left > 0, left, US)[self._running]
-        self.has_overrun = not left[self._running].all()
-        times = np.concatenate([[self.now], self._ends, starts[reserved], starts[reserved] + self._lengths[reserved]])
-        held, demands = (requests * plan.sizes[:, None])[self._running], self._demands[reserved]
-        steps = np.concatenate([np.maximum(plan.free, 0).sum(axis=1)[None], held, -demands, demands])
+        left = np.rint(jobs.left_s * US)
+        self._lengths = np.maximum(np.where(jobs.running | (left == 0), np.rint(jobs.estimate_s * US), left), 1)
+        self.missing = plan.missing(slice(None))
+        requests = self._capacity.requests.take(jobs.shape, 0)
+        self._demands = requests * self.missing[:, None]
+        self._running = running = plan.sizes.nonzero()[0]
+        left = left[running]
+        self.has_overrun = np.count_nonzero(left) < len(left)
+        self._ends = now + (np.where(left > 0, left, US) if self.has_overrun else left)
+        changes = [[now], self._ends, [inf]]
+        held = (requests * plan.sizes[:, None]).take(running, 0)
+        steps = [self._capacity.totals(plan.free)[None], held]
+        self.starts = np.full(len(requests), nan) if starts is None else starts
+        if starts is not None:
+            reserved = np.isfinite(starts).nonzero()[0]
+            changes[2:2] = starts[reserved], starts[reserved] + self._lengths[reserved]
+            steps += -self._demands[reserved], self._demands[reserved]
+        times = np.concatenate(changes)
         order = times.argsort(kind="stable")
         times = times[order]
-        last = times < np.append(times[1:], inf)
+        last = (times[:-1] < times[1:]).nonzero()[0]
         self._times: FloatArray = times[last]
-        self._free: Int64Array = steps[order].cumsum(axis=0)[last]
-        self._is_one_pool = self._capacity.is_one_pool and not plan.has_domains and plan.free.min() >= 0
+        self._free: Int64Array = np.add.accumulate(np.concatenate(steps).take(order[:-1], 0)).take(last, 0)
+        self._is_one_pool = self._capacity.is_one_pool and not plan.has_domains and min(plan.free[:, 0].tolist()) >= 0
         self._released: dict[int, Int64Array] = {}
         self._fits: dict[tuple[int, int, int], bool] = {}
 
@@ -55,11 +61,13 @@ class CapacityForecast:
     def fit_now(self, rows: IntArray) -> BoolArray:
         """Return which jobs the totals allow to start now and run to their estimated end."""
         last = self._times.searchsorted(self.now + self._lengths[rows]) - 1
-        return np.asarray((self._demands[rows] <= np.minimum.accumulate(self._free)[last]).all(axis=1))
+        least = np.minimum.accumulate(self._free).take(last, 0)
+        fits: BoolArray = np.logical_and.reduce(self._demands.take(rows, 0) <= least, 1)
+        return fits
 
     def need_more(self, rows: IntArray, other: int) -> BoolArray:
         """Return which jobs need at least as many pods of the same shape as the ``other``, for at least as long."""
-        shapes, missing, lengths = self._jobs.shape, self._missing, self._lengths
+        shapes, missing, lengths = self._jobs.shape, self.missing, self._lengths
         if self._plan.has_domains:  # equal pods may be confined to different nodes
             return np.zeros(len(rows), dtype=np.bool_)
         more = (missing[rows] >= missing[other]) & (lengths[rows] >= lengths[other])
@@ -68,24 +76,25 @@ class CapacityForecast:
     def reserve(self, row: int, *, later: bool) -> bool:
         """Move a job's reservation to the earliest time, ``later`` than now if so asked. Return whether it has one."""
         self._book(row, 1)
-        times, short = self._times, (self._free < self._demands[row]).any(axis=1)
+        times, short = self._times, np.logical_or.reduce(self._free < self._demands[row], 1)
         next_short = np.minimum.accumulate(np.where(short, times, inf)[::-1])[::-1]
-        options = times[(next_short >= times + self._lengths[row]) & (times >= self.now + later)].tolist()
+        options = times[(next_short >= times + self._lengths.item(row)) & (times >= self.now + later)].tolist()
         first = 0
         if options and not self._fits_on_nodes(row, options[0]):  # running jobs only end, so it fits from some time on
             first = bisect_left(options, True, 1, key=lambda time: self._fits_on_nodes(row, time))
         self.starts[row] = options[first] if first < len(options) else inf
         self._book(row, -1)
-        return bool(self.starts[row] < inf)
+        return first < len(options)
 
     def _book(self, row: int, sign: int) -> None:
         if (start := self.starts.item(row)) < inf:
             first, last = self._step_at(start), self._step_at(start + self._lengths.item(row))
-            self._free[first:last] += sign * self._demands[row]
+            booked = self._free[first:last]
+            (np.add if sign > 0 else np.subtract)(booked, self._demands[row], booked)
 
     def _step_at(self, time: float) -> int:
         step = int(self._times.searchsorted(time))
-        if time < inf and (step == len(self._times) or self._times[step] != time):
+        if time < inf and (step == len(self._times) or self._times.item(step) != time):
             self._times = np.concatenate([self._times[:step], [time], self._times[step:]])
             self._free = np.concatenate([self._free[:step], self._free[step - 1 :]])
         return step
@@ -112,15 +121,15 @@ class CapacityForecast:
 
     def _shapes(self, row: int) -> list[int]:
         size = self._plan.sizes.item(row)
-        return self._jobs.record(row).shapes_at(size + self._missing.item(row))[size:]
+        return self._jobs.record(row).shapes_at(size + self.missing.item(row))[size:]
 
     def _fits_on_nodes(self, row: int, time: float) -> bool:
         """Return whether a job that the totals allow at a time also fits on the nodes."""
         if self._is_one_pool:
             return True
-        key = (self._jobs.shape.item(row), self._missing.item(row), int(self._releases[0].searchsorted(time, "right")))
+        key = (self._jobs.shape.item(row), self.missing.item(row), int(self._releases[0].searchsorted(time, "right")))
         if fit := self._plan.has_domains and self._plan.chosen_fit(row):
-            return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == int(self._missing[row])
+            return len(fit(self._shapes(row), self._nodes_at(time), None, True)) == int(self.missing[row])
         if key not in self._fits:
             shapes, free = self._shapes(row), self._nodes_at(time)
             limits = [None if nodes is None else nodes * len(shapes) for nodes in self._plan.domains(row)]
@@ -130,17 +139,17 @@ class CapacityForecast:
     def overlaps(self, row: int, others: IntArray) -> BoolArray:
         """Return whose reservations begin while a job runs, if it starts now."""
         starts = self.starts[others]
-        return np.asarray((starts > self.now) & (starts < self.now + self._lengths[row]))
+        return (starts > self.now) & (starts < self.now + self._lengths.item(row))
 
     def spare_nodes(self, row: int, ahead: IntArray) -> Int64Array | None:
         """Return how many pods of a job each node can take without delaying the jobs ``ahead``; None for any."""
-        capacity, shape, limits = self._capacity, self._jobs.shape[row], None
-        for other in ahead[self.overlaps(row, ahead)].tolist():
+        capacity, shape, limits = self._capacity, self._jobs.shape.item(row), None
+        for other in () if self._is_one_pool else ahead[self.overlaps(row, ahead)].tolist():
             free, shapes = self._nodes_at(self.starts[other]), self._shapes(other)
             room, request = capacity.room(shapes[0], free, True), capacity.requests[shapes[0]]
             displaced = np.ceil(capacity.requests[shape][request > 0] / request[request > 0]).max()
             fit = self._plan.has_domains and self._plan.chosen_fit(other)
-            if not fit and len(set(shapes)) == 1 and room.sum() - displaced * self._missing[row] >= len(shapes):
+            if not fit and len(set(shapes)) == 1 and room.sum() - displaced * self.missing[row] >= len(shapes):
                 continue
             # Set nodes aside for it, preferring those that are of no use to this job.
             useless = (self._plan.room(row) == 0) * len(shapes)

@@ -8,6 +8,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched_plugins.plugin_args import PluginArgs
@@ -49,6 +50,7 @@ class JobOrder:
         return None
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        plan.only_starts += is_shipped(self) and not (self._args.preempt or self.order_changes)
         if np.count_nonzero(plan.waiting):
             ranks = self._job_ranks(plan, jobs)
             self._fill(plan, np.lexsort((~jobs.running, ranks, -jobs.priority)))
