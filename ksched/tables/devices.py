@@ -147,13 +147,14 @@ class DeviceColumns:
         """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""
         if request is None or not devices:
             return
-        free, change, taken = self._lists.get(row) or self._list(row), sign * request.milli, 0
-        for device in devices:
-            if device < len(free):
-                taken += 1
-                self._free_slots[device][row] = free[device] = free[device] - change
-        if taken:
-            self._holder_counts[taken if request.milli == WHOLE else 0][row] += sign
+        free, milli = self._lists.get(row) or self._list(row), request.milli
+        if len(devices) == 1 and (device := devices[0]) < len(free):
+            self._free_slots[device][row] = free[device] = free[device] - sign * milli
+            self._holder_counts[milli == WHOLE][row] += sign
+        elif existing := [device for device in devices if device < len(free)]:
+            for device in existing:
+                self._free_slots[device][row] = free[device] = free[device] - sign * milli
+            self._holder_counts[len(existing) if milli == WHOLE else 0][row] += sign
         self._unsummarized[row] = free
         if self._states:
             self._states.pop(row, None)

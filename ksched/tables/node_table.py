@@ -81,15 +81,11 @@ class PlacedPod(NamedTuple):
 
 
 class _Contribution(NamedTuple):
-    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount).
-
-    ``is_plain``: it holds no ports or volumes, and has no affinity to pods.
-    """
+    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount)."""
 
     held: Int64Array
     step: int
     amounts: list[tuple[int, int]]
-    is_plain: bool
 
 
 class Served(Protocol):
@@ -456,10 +452,23 @@ class NodeTable:
         elif not pods:
             del self._pods[node_name]
 
-    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
-        pod, devices = placed
-        info = pod.info
-        _, step, amounts, is_plain = self._held_by.get(info) or self._contribution(info)
+    def allocate(self, row: int, info: SpecInfo) -> tuple[int, ...]:
+        """Count the requests of a pod on a node without listing the pod, and return its devices.
+
+        The pod must hold nothing else, such as ports, and must be added in earnest before anything reads single pods.
+        """
+        devices = () if info.gpu is None else self.devices.fullest_fitting(row, info.gpu)
+        self._hold_resources(row, info, devices, 1)
+        self._usage.touch(row)
+        return devices
+
+    def release(self, row: int, info: SpecInfo, devices: tuple[int, ...]) -> None:
+        """Undo :meth:`allocate`."""
+        self._hold_resources(row, info, devices, -1)
+        self._usage.touch(row)
+
+    def _hold_resources(self, row: int, info: SpecInfo, devices: tuple[int, ...], sign: int) -> None:
+        _, step, amounts = self._held_by.get(info) or self._contribution(info)
         held = self._held_rows
         if sign > 0:
             for resource, amount in amounts:
@@ -472,8 +481,11 @@ class NodeTable:
         self.priorities[info.priority] += sign
         if devices:
             self.devices.hold(row, info.gpu, devices, sign)
-        if is_plain and not self.counts.counting:
-            return
+
+    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
+        pod, devices = placed
+        info = pod.info
+        self._hold_resources(row, info, devices, sign)
         if info.host_ports:
             self.ports.hold(row, info.host_ports, sign)
         if info.sidecar_ports and self._sidecar_ports:
@@ -556,8 +568,7 @@ class NodeTable:
             held[list(rows)] = list(rows.values())
             held[_POD_SLOTS] += 1
             amounts = [(row, amount) for row, amount in enumerate(held.tolist()) if amount]
-            is_plain = not (info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity)
-            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts, is_plain)
+            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts)
         return found
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:

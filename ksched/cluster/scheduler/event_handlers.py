@@ -305,6 +305,17 @@ class EventHandlers:
             new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
 
+    def gang_revealed(self, running: Sequence[PodView], succeeded: Sequence[PodView]) -> None:
+        """Learn of a gang that was placed without the scheduler's knowledge, and whose pods the cache has."""
+        self._gangs.put(*running)
+        if succeeded:
+            self._gangs.succeeded(*succeeded)
+
+    @property
+    def follows_pods(self) -> bool:
+        """Whether a job policy or a plugin has to hear of every pod."""
+        return self._jobs is not None or bool(self._accounting_alone)
+
     def rows_succeeded(self, pods: Sequence[PodView]) -> None:
         """Do :meth:`pod_gone` for pods that have succeeded."""
         if len(pods) > 1 and (self._queue.has_pods() or self._accounting_alone):

@@ -13,11 +13,14 @@ from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.jobs.capacity import count_fitting
-from ksched.tables import NodeView, PodView
+from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import IntArray
+from ksched.tables.changes import Rows
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
+
+_MAX_EXAMPLES = 256
 
 
 class DirectChoice:
@@ -29,6 +32,8 @@ class DirectChoice:
     def __init__(self, framework: Framework, cache: SignatureCache, check: NodeLocalCheck | None) -> None:
         self._framework, self._cache, self._check = framework, cache, check
         self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
+        self._by_name = framework.tie_break is TieBreak.NAME
+        self._by_spec: dict[SpecInfo, SignatureEntry] = {}
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -52,9 +57,43 @@ class DirectChoice:
             tied = self._best_with_scores(entry, pod, now)
         if len(tied) == 1:
             return int(tied[0])
-        if self._framework.tie_break is TieBreak.NAME:
+        return self._break_tie(tied, pod.first_tie_break or self._framework.new_cycle(pod, now=now).tie_break())
+
+    def row_for_any(self, example: PodView, draw: int, now: int) -> int | None:
+        """Return :meth:`row` for any pod with the spec of an ``example`` and this ``draw`` for ties.
+
+        None also stands for a choice that depends on more than the spec.
+        """
+        entry, tied = self._by_spec.get(example.info), None
+        if entry is not None and (self._check is None or self._check.lets_pass()):
+            tied = self._cache.best_rows(entry, needs_scores=False)
+        if tied is None and (entry := self._prepare(example, now)) is not None:
+            tied = self._cache.best_rows(entry, needs_scores=False)
+        return self._break_tie(tied, draw) if tied is not None and len(tied) else None
+
+    def forget_examples(self) -> None:
+        """Drop what :meth:`row_for_any` has kept, which holds only while no other pods are scheduled."""
+        self._by_spec.clear()
+
+    def _prepare(self, example: PodView, now: int) -> SignatureEntry | None:
+        """Return the entry that decides for all pods of a spec. Scheduling an example builds and checks its totals."""
+        framework, cache = self._framework, self._cache
+        if len(self._by_spec) >= _MAX_EXAMPLES or cache.labels_read.version:
+            self._by_spec.clear()
+        calls = framework.evaluation(example, framework.new_cycle(example, now=now)).kept.uncached
+        if cache.labels_read.version or not calls.filters_are_cached or calls.calls_scores or calls.selective:
+            return None
+        for _ in range(2):  # totals are built when a signature is seen again
+            if self.entry(example) is None or self._check is not None:
+                framework.schedule(example, framework.new_cycle(example, now=now))
+        entry = None if cache.labels_read.version else self.entry(example)
+        if entry is not None:
+            self._by_spec[example.info] = entry
+        return entry
+
+    def _break_tie(self, tied: Rows, draw: int) -> int:
+        if self._by_name:
             return int(tied[self._table.name_ranks()[tied].argmin()])
-        draw = pod.first_tie_break or self._framework.new_cycle(pod, now=now).tie_break()
         return int(tied[draw % len(tied)])
 
     def _best_with_scores(self, entry: SignatureEntry, pod: PodView, now: int) -> IntArray:
@@ -73,9 +112,12 @@ class DirectChoice:
         best: IntArray = rows[totals == totals.item(totals.argmax())]
         return best
 
-    def all_fit(self, pods: list[PodView]) -> bool:
-        """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose."""
-        entry = self.entry(pods[0])
+    def all_fit(self, pods: list[PodView], now: int | None = None) -> bool:
+        """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose.
+
+        With the time ``now``, they are examples as in :meth:`row_for_any`.
+        """
+        entry = self.entry(pods[0]) if now is None else self._by_spec.get(pods[0].info) or self._prepare(pods[0], now)
         plugin = None if entry is None else entry.resource_filter(alone=True)
         if entry is None or plugin is None or entry.totals is None or entry.uncached is None:
             return False

@@ -20,7 +20,8 @@ from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.protocols import is_shipped, serves_only_gangs
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
-from ksched.runs.direct.pod_row import PodRow
+from ksched.runs.direct.pod_row import PodRow, Submission
+from ksched.runs.direct.unlisted import Batch, Unlisted
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
@@ -41,15 +42,24 @@ class _Route(NamedTuple):
     takes_gangs: bool
     is_direct: bool
     """Whether ``choice`` may replace a scheduling cycle."""
+    takes_unlisted: bool
 
 
 class Placement:
     """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
     def __init__(
-        self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, start: Callable[[list[PodRow]], object]
+        self,
+        kernel: Kernel,
+        scheduler: Scheduler,
+        recorder: Recorder,
+        unlisted: Unlisted,
+        start: Callable[[list[PodRow]], object],
+        reveal: Callable[[], object],
     ) -> None:
         self._kernel, self._scheduler, self._recorder, self._start = kernel, scheduler, recorder, start
+        self._unlisted, self._reveal = unlisted, reveal
+        self._may_be_unlisted = False
         self._table, self._events = scheduler.cache.table, scheduler.events
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
@@ -57,12 +67,39 @@ class Placement:
         self.is_called_next = False
         """Whether the event under way ends with :meth:`proceed`, which saves an event of its own."""
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
+        self._choices: dict[str, DirectChoice | None] = {}
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
         order = first.plugins[first.profile.points["queueSort"][0].plugin.name]
         if signs_retries(order) and not first.order_changes:  # its keys follow from the spec and the time
             scheduler.bypass = self._receive
             first.pods.before_listing = self.enqueue
+            self._may_be_unlisted = not scheduler.events.follows_pods
+
+    def unlisted_choice(self, submission: Submission, count: int) -> DirectChoice | None:
+        """Return what chooses nodes for the next ``count`` pods of a submission, if they can be unlisted."""
+        if not self._may_be_unlisted or self._new or not self._unlisted.is_possible():
+            return None
+        example, arrival = submission.admitted.example, submission.arrival
+        route = self._routes.get(example.info) or self._route(example)
+        if route is None or not route.takes_unlisted or GPU_INDEX_ANNOTATION in submission.annotations:
+            return None
+        if submission.gang is None:
+            return route.choice
+        is_whole = arrival.is_whole and count == len(arrival.run_ns) >= submission.gang.quorum
+        return route.choice if is_whole and route.takes_gangs else None
+
+    def receive_unlisted(self, batch: Batch) -> None:
+        """Place such pods at this instant."""
+        self._unlisted.new.append(batch)
+        if not (self._is_due or self.is_called_next):
+            self._place_later()
+
+    def forget_examples(self) -> None:
+        """Note that pods are listed again."""
+        for choice in self._choices.values():
+            if choice is not None:
+                choice.forget_examples()
 
     def _receive(self, pods: Sequence[Any]) -> bool:
         for pod in pods:
@@ -81,7 +118,7 @@ class Placement:
     def proceed(self) -> None:
         """Place the new pods now, or after the other events of this instant."""
         self.is_called_next = False
-        if self._new and not self._is_due:
+        if (self._unlisted.new or self._new) and not self._is_due:
             if self._is_undisturbed():
                 self._place_all()
             else:
@@ -94,9 +131,12 @@ class Placement:
                 self._scheduler.queue.add(self._new.popleft(), self._kernel.now)
             self._scheduler.wake()
 
-    def _route(self, pod: PodRow) -> _Route | None:
+    def _route(self, pod: PodView) -> _Route | None:
         if pod.info not in self._routes:
-            self._routes[pod.info] = _route_through(self._scheduler.frameworks[pod.scheduler_name], pod)
+            framework = self._scheduler.frameworks.get(name := pod.scheduler_name)
+            if framework is not None and name not in self._choices:
+                self._choices[name] = framework.direct_choice()
+            self._routes[pod.info] = framework and _route_through(framework, self._choices[name], pod)
         return self._routes[pod.info]
 
     def _is_undisturbed(self) -> bool:
@@ -108,9 +148,16 @@ class Placement:
         if self._is_undisturbed():
             self._place_all()
         else:
+            self._reveal()
             self.enqueue()
 
     def _place_all(self) -> None:
+        if self._unlisted.new:
+            if self._unlisted.place():
+                return
+            self.is_called_next = True
+            self._reveal()
+            self.is_called_next = False
         new, now = self._new, self._kernel.now
         if len(new) > 1 and len({pod.info for pod in new}) > 1:
             self._new = new = deque(sorted(new, key=lambda pod: self._sort_key(pod, now)))
@@ -121,7 +168,8 @@ class Placement:
             count = 1 if new[0].gang is None else self._size_of_next_gang()
             is_complete = count > 0 and self._place(count, placed, uncounted)
         if uncounted:
-            self._recorder.placed(uncounted)
+            self._recorder.count_bindings(len(uncounted))
+            self._recorder.pods.placed(uncounted)
         if not is_complete or len(uncounted) < len(placed):
             self.enqueue()
             if not self._is_undisturbed():  # further scheduling cycles precede the bindings
@@ -202,7 +250,7 @@ class Placement:
         return cycle is None or (scheduler.is_idle and self._kernel.comes_next(SCHEDULE))
 
 
-def _route_through(framework: Framework, pod: PodRow) -> _Route | None:
+def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodView) -> _Route | None:
     """Return None if a plugin takes part in queueing, permitting or binding pods of this spec that are in no gang."""
 
     def acting(point: str) -> list[object]:
@@ -220,9 +268,10 @@ def _route_through(framework: Framework, pod: PodRow) -> _Route | None:
         return None
     if acting("preEnqueue") or acting("preBind"):
         return None
-    reserves, choice = bool(acting("reserve")), framework.direct_choice()
+    reserves, info = bool(acting("reserve")), pod.info
     of_gangs = filter(serves_only_gangs, framework.plugins.values())
     takes_gangs = not reserves and all(is_shipped(each) and hasattr(each, "passes_whole_gangs") for each in of_gangs)
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
     is_direct = not framework.explains and all(getattr(each, "node_local", False) for each in acting("reserve"))
-    return _Route(framework, choice, reserves, takes_gangs, is_direct)
+    holds_more = info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity
+    return _Route(framework, choice, reserves, takes_gangs, is_direct, is_direct and not (reserves or holds_more))

@@ -23,25 +23,27 @@ _NAMESPACE = f"{DEFAULT_NAMESPACE}/"
 class Admitted(NamedTuple):
     """What admission makes of all pods of one spec: a ``pod`` whose metadata is still to be filled in, and its spec.
 
-    ``submitted`` is the spec as it was before.
+    ``submitted`` is the spec as it was before. The ``example`` is such a pod without labels or annotations.
     """
 
     pod: Pod
     info: SpecInfo
     submitted: SpecInfo
+    example: PodView
 
 
 class Submission:
     """The pods of one arrival, for as long as they are rows.
 
-    ``rows`` are in the order of ``arrival.run_ns``, and ``first_replica`` is the row of the first in the ledger.
+    The first ``created`` of ``arrival.run_ns`` have had a pod. ``rows`` has those that have not ended, by position,
+    unless they are unlisted. ``first_replica`` is the row of the first position in the ledger.
     ``job`` is their controller, or None for bare pods, and ``name`` is their job's name in the results. They share
     ``labels`` and ``annotations``, except for the completion index if they are ``indexed``. ``build`` makes the object
     of a row.
     """
 
     __slots__ = (
-        *("admitted", "annotations", "arrival", "build", "first_replica", "gang"),
+        *("admitted", "annotations", "arrival", "build", "created", "first_replica", "gang"),
         *("indexed", "job", "labels", "name", "rows", "unfinished"),
     )
 
@@ -58,7 +60,8 @@ class Submission:
         self.name = self.annotations.get(JOB_ANNOTATION) or self.annotations.get(GANG) or arrival.workload
         self.indexed = template.indexes is not None
         self.job: TraceJob | None = None
-        self.rows: list[PodRow] = []
+        self.rows: dict[int, PodRow] = {}
+        self.created = 0
         self.unfinished = len(arrival.run_ns)
 
 
@@ -98,7 +101,9 @@ class PodRow(PodView):
     started_ns = 0
     stored: StoredPod | None = None
 
-    def __init__(self, submission: Submission, name: str, uid: str, index: int, number: int, now: int) -> None:
+    def __init__(
+        self, submission: Submission, name: str, uid: str, index: int, position: int, number: int, now: int
+    ) -> None:
         self.submission = submission
         self.info = info = submission.admitted.info
         self.gpu = info.gpu
@@ -111,7 +116,7 @@ class PodRow(PodView):
         self.number = number
         """Its row in the table ``pods``."""
         self.created_ns = now
-        self.position = position = len(submission.rows)
+        self.position = position
         """Its place among the pods of its submission."""
         self.first_tie_break = submission.arrival.tie_breaks[position]
         self.exit: Timer | None = None

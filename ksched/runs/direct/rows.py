@@ -26,10 +26,11 @@ from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
 from ksched.runs.direct.placement import Placement
 from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
 from ksched.runs.direct.store import PodStore, StoredPod
+from ksched.runs.direct.unlisted import Batch, Unlisted
 from ksched.runs.jobs.ledger import Gang, JobLedger
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
-from ksched.tables import compile_spec
+from ksched.tables import PodView, compile_spec
 from ksched.traces.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
@@ -59,11 +60,14 @@ class Rows:
         self._gangs: dict[Gang, list[Submission]] = {}
         self._admitted: tuple[IdentityCache[PodSpec, Admitted | bool], ...] = (IdentityCache(), IdentityCache())
         """For the pods of Jobs and for bare ones; False if they cannot be rows."""
-        self.placement = Placement(cluster.kernel, cluster.scheduler, recorder, self._start)
+        self._unlisted = Unlisted(cluster.kernel, cluster.scheduler, ledger, recorder, store.unlisted, self._ended)
+        self.placement = Placement(
+            cluster.kernel, cluster.scheduler, recorder, self._unlisted, self._start, self.reveal
+        )
         self._seed = cluster.seed
         self._overhead = ledger.progress.start_overhead
         store.store_row, nodes.start_rows, jobs.create_rows = self.store, self._start, self._create_for_job
-        store.before_adding = self.placement.enqueue
+        store.before_adding = self._enqueue
         store.unfinished.on_rows_bound = self._events.rows_bound
         ledger.follow_pod, ledger.follow_all = self._store_by_uid, self._store_all
 
@@ -90,6 +94,7 @@ class Rows:
             or POD_GROUP_LABEL in template.metadata.labels
             or self._store.unfinished.is_behind
         ):
+            self.reveal()
             if gang in self._gangs:
                 self._store_together(self._gangs.pop(gang))
             return False
@@ -114,7 +119,8 @@ class Rows:
             with suppress(ApiError):  # the store reports it
                 pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
                 if self._admission.ignores_metadata(spec):
-                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
+                    example = PodView(pod.replaced(metadata=pod.metadata.replaced(labels={}, annotations={})))
+                    admitted = Admitted(guarded_pod(pod), example.info, compile_spec(spec), example)
         return self._admitted[template.is_bare].put(spec, admitted or False)
 
     def _create_for_job(self, job: TraceJob, indexes: Sequence[int]) -> bool:
@@ -125,35 +131,66 @@ class Rows:
             return False
         self._create(job.submission, map(self._store.unique_name, map(job.prefix, indexes)), indexes)
         if indexes[0] >= MAX_PODS_PER_SYNC and job.submission.gang is not None:
-            self.placement.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
+            self._enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
     def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
-        now, store, first = self._kernel.now, self._store, len(submission.rows)
-        number = len(self._log)
-        for name in names:
-            if name in store.rows or name in store.by_name:
+        store, choice = self._store, self.placement.unlisted_choice(submission, len(indexes))
+        if choice is None:
+            self.reveal()
+            first, number, now, rows = submission.created, len(self._log), self._kernel.now, []
+        else:
+            batch = Batch(submission, indexes, choice)
+        for place, name in enumerate(names):
+            if name in store.rows or name in store.by_name or name in store.unlisted:
                 raise NeedsFullModel(f"two pods are named {name}")
-            uid, place = self._names.uid(), len(submission.rows) - first
-            store.rows[name] = self._by_uid[uid] = row = PodRow(
-                submission, name, uid, indexes[place], number + place, now
-            )
-            submission.rows.append(row)
-        rows = submission.rows[first:]
-        self._log.add(rows, now // 1000)
+            if choice is None:
+                rows.append(
+                    PodRow(submission, name, self._names.uid(), indexes[place], first + place, number + place, now)
+                )
+                store.rows[name] = rows[-1]
+            else:
+                store.unlisted.add(name)
+                batch.names.append(name)
+                batch.uids.append(self._names.uid())
+        submission.created += len(indexes)
+        if choice is None:
+            self._add(rows)
+        else:
+            self.placement.receive_unlisted(batch)
+
+    def _add(self, rows: list[PodRow]) -> None:
+        """Register new rows of one submission, and offer them to the scheduler."""
+        self._register(rows)
+        self._log.add(rows, self._kernel.now // 1000)
         for listener in self._ledger.on_change:
             listener()
         self._events.rows_added(rows)
+
+    def _register(self, rows: list[PodRow]) -> None:
+        for row in rows:
+            self._store.rows[row.name] = self._by_uid[row.uid] = row.submission.rows[row.position] = row
+
+    def reveal(self) -> None:
+        """Turn all unlisted pods into rows."""
+        if self._unlisted.placed or self._unlisted.new:
+            running, new = self._unlisted.reveal(self._exit)
+            self.placement.forget_examples()
+            self._register(running)
+            for rows in new:
+                self._add(rows)
+
+    def _enqueue(self) -> None:
+        self.reveal()
+        self.placement.enqueue()
 
     # -- running --------------------------------------------------------------------------------------------
 
     def _start(self, rows: list[PodRow]) -> None:
         """Start pods that have just been bound. Neighbours of one submission that end together share a timer."""
-        now, ledger = self._kernel.now, self._ledger
+        now = self._kernel.now
         self._log.started(rows, now // 1000)
-        ledger.executing += len(rows)
-        for listener in ledger.on_change:
-            listener()
+        self._ledger.start(len(rows))
         submission = run_ns = timer = None
         for row in rows:
             if timer and row.submission is submission and submission.arrival.run_ns[row.position] == run_ns:
@@ -168,25 +205,27 @@ class Rows:
         if rows[0].stored is not None:
             self._nodes.exit(rows[0].stored)
             return
-        submission, replicas = rows[0].submission, []
-        arrival, job, first = submission.arrival, submission.job, submission.first_replica
+        submission, positions = rows[0].submission, []
         for row in rows:
             row.is_current, row.exit = False, None
-            del self._store.rows[row.name], self._by_uid[row.uid]
-            replicas.append(first + row.position)
-        run_ns = arrival.run_ns[row.position] or 0
-        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead, purged=job is None)
-        self._ledger.complete(arrival, first, replicas, submission.gang)
-        if job is not None:
-            job.pods_succeeded(map(_UID, rows))
-        submission.unfinished -= len(rows)
-        if not submission.unfinished:
-            self._release(submission)
+            del self._store.rows[row.name], self._by_uid[row.uid], submission.rows[row.position]
+            positions.append(row.position)
+        run_ns = submission.arrival.run_ns[row.position] or 0
+        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead, purged=submission.job is None)
+        self._ended(submission, positions, map(_UID, rows))
         self._events.rows_succeeded(rows)
+
+    def _ended(self, submission: Submission, positions: list[int], uids: Iterable[str]) -> None:
+        self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
+        if submission.job is not None:
+            submission.job.pods_succeeded(uids)
+        submission.unfinished -= len(positions)
+        if not submission.unfinished and (submission.job or submission.gang):
+            self._release(submission)
 
     def _release(self, submission: Submission) -> None:
         """Drop the references to a submission that has no rows any more."""
-        submission.rows = []
+        submission.rows = {}
         if submission.job is not None:
             submission.job.submission = None
         if submission.gang is not None and (together := self._gangs.get(submission.gang)) is not None:
@@ -226,6 +265,7 @@ class Rows:
             self.store(self._by_uid[uid])
 
     def _store_all(self) -> None:
+        self.reveal()
         for row in list(self._by_uid.values()):
             if row.is_current:
                 self.store(row)
@@ -239,14 +279,12 @@ class Rows:
             self._store_together(self._gangs.pop(submission.gang, []))
 
     def _store_together(self, submissions: list[Submission]) -> None:
-        self.placement.enqueue()
+        self._enqueue()
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
-            finished = {row.position for row in rows if not row.is_current}
-            self._ledger.follow(arrival, submission.first_replica, finished)
-            for row in rows:
-                if row.is_current:
-                    self._store_row(row, arrival.run_ns[row.position])
+            self._ledger.follow(arrival, submission.first_replica, set(range(submission.created)) - rows.keys())
+            for row in rows.values():
+                self._store_row(row, arrival.run_ns[row.position])
             self._release(submission)
 
     def _store_row(self, row: PodRow, run_ns: int | None) -> None:

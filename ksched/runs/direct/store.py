@@ -124,6 +124,8 @@ class PodStore:
         self.by_name: dict[str, StoredPod] = {}
         self.rows: dict[str, PodRow] = {}
         """The pods that are not objects yet, by name."""
+        self.unlisted: set[str] = set()
+        """The names of the pods that are not even rows."""
         self.store_row: Callable[[PodRow], object] = lambda row: None
         """Turns such a pod into an object."""
         self.before_adding: Callable[[], object] = lambda: None
@@ -152,7 +154,7 @@ class PodStore:
 
     def unique_name(self, prefix: str) -> str:
         """Generate a name that no pod has."""
-        while (name := self._names.generate(prefix)) in self.by_name or name in self.rows:
+        while (name := self._names.generate(prefix)) in self.by_name or name in self.rows or name in self.unlisted:
             pass
         return name
 
@@ -167,7 +169,7 @@ class PodStore:
     def create(self, stored: StoredPod, pod: Pod) -> None:
         """Create a bare pod."""
         stored.name, stored.uid = pod.name, self._names.uid()
-        if stored.name in self.by_name or stored.name in self.rows:
+        if stored.name in self.by_name or stored.name in self.rows or stored.name in self.unlisted:
             raise NeedsFullModel(f"two pods are named {pod.name}")
         now = self._clock.timestamp()
         self._add(stored, pod, pod.metadata.replaced(uid=stored.uid, creation_timestamp=now, generation=1))

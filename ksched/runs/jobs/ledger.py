@@ -169,18 +169,24 @@ class JobLedger:
         self.counted += len(indexes)
         return self.log.append(arrival, job, info, indexes, self._kernel.now // 1000)
 
-    def complete(self, arrival: Arrival, first_row: int, rows: Sequence[int], gang: Gang | None) -> None:
+    def start(self, count: int) -> None:
+        """Note that the pods of some counted replicas have begun to run."""
+        self.executing += count
+        for listener in self.on_change:
+            listener()
+
+    def complete(self, arrival: Arrival, first_row: int, positions: Sequence[int], gang: Gang | None) -> None:
         """Close counted replicas of an arrival whose only pods have done their work."""
-        count = len(rows)
+        count = len(positions)
         self.counted -= count
         self.executing -= count
         if gang is not None:
             gang.quorum -= count
-        self.log.complete(rows, self._kernel.now // 1000)
+        self.log.complete(first_row, positions, self._kernel.now // 1000)
         if self.futile_restarts or self.on_completed or self.on_closed:
             indexes = arrival.indexes
-            for row in rows:
-                self._closed(arrival, indexes[row - first_row], states.COMPLETED)
+            for position in positions:
+                self._closed(arrival, indexes[position], states.COMPLETED)
         for listener in self.on_change:
             listener()
 

@@ -73,11 +73,11 @@ class ReplicaLog:
         """Whether every replica submitted so far has completed."""
         return all(self._state[row] == COMPLETED for row in range(self._rows))
 
-    def complete(self, rows: Sequence[int], t_us: int) -> None:
-        """Record that replicas have completed."""
+    def complete(self, first: int, positions: Sequence[int], t_us: int) -> None:
+        """Record that replicas have completed, given their positions after the row ``first``."""
         code = self._state.code(COMPLETED)
-        for row in rows:
-            self._t_end[row], self._state.codes[row] = t_us, code
+        for position in positions:
+            self._t_end[first + position], self._state.codes[first + position] = t_us, code
 
     def _write(self) -> None:
         """Move the buffered submissions to the columns."""

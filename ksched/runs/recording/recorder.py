@@ -7,7 +7,7 @@ latency of clients, and costs the simulated cluster nothing.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -35,7 +35,6 @@ from ksched.traces.trace import column, valid
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
-    from ksched.runs.direct.pod_row import PodRow
 
 
 class SampleLog:
@@ -150,11 +149,15 @@ class Recorder:
         if decision.attempt > 1:
             self.failures.placed(decision.pod.uid)
 
-    def placed(self, pods: Sequence[PodRow]) -> None:
-        """Do :meth:`decided` for first attempts that found nodes, in a timed replay that keeps no decisions."""
-        self.decisions.attempts += len(pods)
-        self.requests.sent(self._kernel.now, len(pods))
-        self.pods.placed(pods)
+    def count_bindings(self, count: int) -> None:
+        """Count first attempts that found nodes, in a timed replay that keeps no decisions."""
+        self.decisions.attempts += count
+        self.requests.sent(self._kernel.now, count)
+
+    @property
+    def may_read_pods(self) -> bool:
+        """Whether something that is sampled may look at the pods on the nodes."""
+        return bool(self._probes or self.on_sample)
 
     def finish(self) -> None:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
