@@ -39,6 +39,15 @@ def positions(column: Any, values: Any) -> Ints:
     return ints(pc.index_in(column.cast(pa.string()), values.cast(pa.string())), -1)
 
 
+def encoded(texts: Any) -> tuple[Ints, pa.Array]:
+    """Return the position of each text of a column among the distinct ones, and those in order of first appearance."""
+    if not len(texts):
+        return np.zeros(0, np.int64), pa.array([], pa.string())
+    coded = pc.dictionary_encode(texts.cast(pa.string()), null_encoding="encode")
+    chunks = coded.chunks if isinstance(coded, pa.ChunkedArray) else [coded]
+    return np.concatenate([np.asarray(chunk.indices) for chunk in chunks], dtype=np.int64), chunks[-1].dictionary
+
+
 def nullable_times(values: Ints) -> pa.Array:
     """Convert times to Arrow, with null for NEVER."""
     return pa.array(values, pa.int64(), mask=values == NEVER)
@@ -65,8 +74,7 @@ class Groups:
     @classmethod
     def of(cls, texts: Any, numbers: Ints | None = None) -> Groups:
         """Group rows by a text column and, optionally, non-negative numbers, in order of first appearance."""
-        distinct = pc.unique(texts)
-        codes = positions(texts, distinct)
+        codes, distinct = encoded(texts)
         if numbers is None or not numbers.any():
             return cls(codes, len(distinct))
         _, first, codes = np.unique(codes * (numbers.max() + 1) + numbers, return_index=True, return_inverse=True)

@@ -36,6 +36,8 @@ def replica_rows(pods: pa.Table, replicas: pa.Table) -> tuple[pa.Table, Ints]:
     """Return the pods that are attempts of ``replicas``, and the row of each one's replica."""
     if not len(replicas):
         return pods[:0], np.zeros(0, np.int64)
+    if all(pods[name].equals(replicas[name]) for name in ("replica", "workload")):  # one pod each, in the same order
+        return pods, np.arange(len(pods))
     workloads = pc.unique(replicas["workload"])
     keys, wanted = ((positions(each["workload"], workloads) << 32) + ints(each["replica"]) for each in (replicas, pods))
     order = np.argsort(keys, kind="stable")

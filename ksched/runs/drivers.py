@@ -165,25 +165,23 @@ class Timestamp(Driver):
 
     def _arrive(self, arrival: Arrival) -> None:
         self.arrived_replicas = (self.arrived_replicas or 0) + len(arrival.run_ns)
-        if self._rows is not None:
-            self._rows.placement.is_called_next = True
         if not (arrival.after and self._dependencies.hold(arrival)):
-            self._release(arrival)
+            self._release(arrival, proceeds=True)
         else:
             for listener in self._ledger.on_held:
                 listener(arrival if self._estimates is None else self._estimates.annotated(arrival))
         self._end.expected -= 1
         self._wait_for_next()
         if self._rows is not None:
-            self._rows.placement.proceed()
+            self._rows.proceed()
 
-    def _release(self, arrival: Arrival) -> None:
+    def _release(self, arrival: Arrival, *, proceeds: bool = False) -> None:
         """Submit an arrival. If it had to wait for others, its deletion is postponed by as much."""
         if self._estimates is not None:
             arrival = self._estimates.annotated(arrival)
         if arrival.censored:
             self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
-        if self._rows is not None and self._rows.submit(arrival):
+        if self._rows is not None and self._rows.submit(arrival, proceeds):
             self._count_submission()
             return
         self._ledger.submit(arrival)

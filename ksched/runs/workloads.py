@@ -53,11 +53,20 @@ class WorkloadClient(PersistentClient):
 class RowClient(Protocol):
     """Submits pods as rows, and enters them in the ledger and the table ``pods`` itself."""
 
-    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[Arrival]:
-        """Pass on the arrivals, after doing for many at a time what each would need."""
+    proceed: Callable[[], None]
+    """Places the pods that were submitted, now if no other event is due before."""
 
-    def submit(self, arrival: Arrival) -> bool:
-        """Create the pods of an arrival, or return False if they need objects."""
+    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[list[Arrival]]:
+        """Pass on the arrivals in batches, after doing for many at a time what each would need."""
+
+    def submit(self, arrival: Arrival, proceeds: bool) -> bool:
+        """Create the pods of an arrival, or return False if they need objects.
+
+        ``proceeds`` promises that the event under way ends with :attr:`proceed`.
+        """
+
+    def reveal(self) -> None:
+        """Let the node table and the table ``pods`` list every pod as it is now."""
 
 
 class PodObservers:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import numpy as np
 
+from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.selection import TieBreak
@@ -39,25 +41,28 @@ class DirectChoice:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
         entry = self._cache.entry(pod)
         calls = entry.uncached
-        if entry.totals is None or calls is None or not (calls.filters_are_cached and calls.scores_are_pure):
+        if entry.totals is None or calls is None or not calls.filters_are_cached:
             return None
         if calls.contents != (self._objects.kinds_seen, self._table.counts.any_terms) or self._nominator.concerns(pod):
             return None
         return None if calls.selective and any(plugin.concerns(pod) for plugin in calls.selective) else entry
 
-    def row(self, pod: PodView, now: int) -> int | None:
-        """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle."""
+    def row(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> int | None:
+        """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
+
+        ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state.
+        """
         entry = self.entry(pod)
         if entry is None or (self._check is not None and not self._check.lets_pass()):
             return None
-        tied = self._cache.best_rows(entry, needs_scores=False)
+        tied, calls = self._cache.best_rows(entry, needs_scores=False), entry.uncached
         if tied is None or not len(tied):
             return None
-        if entry.uncached is not None and entry.uncached.calls_scores and self._table.n > 1:
-            tied = self._best_with_scores(entry, pod, now)
+        if calls is not None and calls.calls_scores and not (calls.scores_are_pure and self._table.n == 1):
+            tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
         if len(tied) == 1:
             return int(tied[0])
-        return self._break_tie(tied, pod.first_tie_break or self._framework.new_cycle(pod, now=now).tie_break())
+        return self._break_tie(tied, pod.first_tie_break or new_cycle(self._framework, pod).tie_break())
 
     def row_for_any(self, example: PodView, draw: int, now: int) -> int | None:
         """Return :meth:`row` for any pod with the spec of an ``example`` and this ``draw`` for ties.
@@ -80,7 +85,9 @@ class DirectChoice:
         framework, cache = self._framework, self._cache
         if len(self._by_spec) >= _MAX_EXAMPLES or cache.labels_read.version:
             self._by_spec.clear()
-        calls = framework.evaluation(example, framework.new_cycle(example, now=now)).kept.uncached
+        framework.evaluation(example, framework.new_cycle(example, now=now))  # finds the plugins that are not cached
+        calls = cache.entry(example).uncached
+        assert calls is not None
         if cache.labels_read.version or not calls.filters_are_cached or calls.calls_scores or calls.selective:
             return None
         for _ in range(2):  # totals are built when a signature is seen again
@@ -96,13 +103,13 @@ class DirectChoice:
             return int(tied[self._table.name_ranks()[tied].argmin()])
         return int(tied[draw % len(tied)])
 
-    def _best_with_scores(self, entry: SignatureEntry, pod: PodView, now: int) -> IntArray:
+    def _best_with_scores(self, entry: SignatureEntry, pod: PodView, cycle: Cycle) -> IntArray:
         """Return the rows with the highest total, including the scores that are not cached."""
         assert entry.totals is not None and entry.uncached is not None
         rows: IntArray = (entry.totals.totals >= 0).nonzero()[0]
-        if len(rows) == 1:
+        if len(rows) == 1 and entry.uncached.scores_are_pure:
             return rows
-        cycle, nodes = self._framework.new_cycle(pod, now=now), NodeView(self._table, rows)
+        nodes = NodeView(self._table, None if len(rows) == self._table.n else rows)
         totals = entry.totals.totals.take(rows)
         for plugin, weight, zeros in entry.uncached.scores:
             cycle.plugin = plugin.name
@@ -120,6 +127,8 @@ class DirectChoice:
         entry = self.entry(pods[0]) if now is None else self._by_spec.get(pods[0].info) or self._prepare(pods[0], now)
         plugin = None if entry is None else entry.resource_filter(alone=True)
         if entry is None or plugin is None or entry.totals is None or entry.uncached is None:
+            return False
+        if not entry.uncached.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
             return False
         if any(each.concerns(pod) for each in entry.uncached.selective for pod in pods):
             return False

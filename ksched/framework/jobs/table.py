@@ -23,7 +23,7 @@ _DERIVED = frozenset({*TEXT_COLUMNS, "ran_s", "service", "done_s"})
 
 
 def _read_only(values: AnyArray) -> AnyArray:
-    values.setflags(False)
+    values.setflags(write=False)
     return values
 
 
@@ -40,7 +40,7 @@ class _Column:
         if jobs is None:
             return self
         values = jobs.__dict__[self._name] = jobs.gather(self._name)
-        values.setflags(False)
+        values.setflags(write=False)
         return values
 
 

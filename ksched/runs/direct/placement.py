@@ -63,7 +63,7 @@ class Placement:
         self._table, self._events = scheduler.cache.table, scheduler.events
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
-        self._is_due = False
+        self._is_due = self._has_enqueued = False
         self.is_called_next = False
         """Whether the event under way ends with :meth:`proceed`, which saves an event of its own."""
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
@@ -118,15 +118,21 @@ class Placement:
     def proceed(self) -> None:
         """Place the new pods now, or after the other events of this instant."""
         self.is_called_next = False
-        if (self._unlisted.new or self._new) and not self._is_due:
-            if self._is_undisturbed():
-                self._place_all()
-            else:
+        if self._is_due:
+            return
+        if self._unlisted.new and self._kernel.comes_next(BIND):  # the queue is empty
+            if not self._unlisted.place():
                 self._place_later()
+                self._reveal()
+        elif self._new and self._is_undisturbed():
+            self._place_all()
+        elif self._new or self._unlisted.new:
+            self._place_later()
 
     def enqueue(self) -> None:
         """Put the new pods into the scheduling queue."""
         if self._new:
+            self._has_enqueued = True
             while self._new:
                 self._scheduler.queue.add(self._new.popleft(), self._kernel.now)
             self._scheduler.wake()
@@ -136,7 +142,7 @@ class Placement:
             framework = self._scheduler.frameworks.get(name := pod.scheduler_name)
             if framework is not None and name not in self._choices:
                 self._choices[name] = framework.direct_choice()
-            self._routes[pod.info] = framework and _route_through(framework, self._choices[name], pod)
+            self._routes[pod.info] = None if framework is None else _route_through(framework, self._choices[name], pod)
         return self._routes[pod.info]
 
     def _is_undisturbed(self) -> bool:
@@ -144,33 +150,29 @@ class Placement:
         return self._scheduler.is_idle and self._kernel.comes_next(BIND)
 
     def _place_or_enqueue(self) -> None:
+        is_undisturbed = self._is_undisturbed()
+        if self._unlisted.new and not (is_undisturbed and self._unlisted.place()):
+            self._reveal()
         self._is_due = False
-        if self._is_undisturbed():
+        if is_undisturbed:
             self._place_all()
         else:
-            self._reveal()
             self.enqueue()
 
     def _place_all(self) -> None:
-        if self._unlisted.new:
-            if self._unlisted.place():
-                return
-            self.is_called_next = True
-            self._reveal()
-            self.is_called_next = False
         new, now = self._new, self._kernel.now
         if len(new) > 1 and len({pod.info for pod in new}) > 1:
             self._new = new = deque(sorted(new, key=lambda pod: self._sort_key(pod, now)))
         placed: _Placed = []
         uncounted: list[PodRow] = []  # placed without a Decision, since only their number is recorded
-        is_complete = True
+        is_complete, self._has_enqueued = True, False  # a plugin that lists the queue has the other pods enqueued
         while new and is_complete:
             count = 1 if new[0].gang is None else self._size_of_next_gang()
             is_complete = count > 0 and self._place(count, placed, uncounted)
         if uncounted:
             self._recorder.count_bindings(len(uncounted))
             self._recorder.pods.placed(uncounted)
-        if not is_complete or len(uncounted) < len(placed):
+        if not is_complete or self._has_enqueued or len(uncounted) < len(placed):
             self.enqueue()
             if not self._is_undisturbed():  # further scheduling cycles precede the bindings
                 self._scheduler.bindings.add_decided(placed)
@@ -206,7 +208,7 @@ class Placement:
 
     def _place(self, count: int, placed: _Placed, uncounted: list[PodRow]) -> bool:
         """Place the next pod, or the ``count`` pods of a gang. Return whether others may follow without the queue."""
-        table, now, new = self._table, self._kernel.now, self._new
+        table, new = self._table, self._new
         route = self._routes.get(new[0].info) or self._route(new[0])
         assert route is not None
         choice = route.choice if route.is_direct else None
@@ -214,7 +216,7 @@ class Placement:
         may_follow = True
         for _ in range(count):
             pod = new.popleft()
-            row = None if choice is None else choice.row(pod, now)
+            row = None if choice is None else choice.row(pod, self._scheduler.first_cycle)
             if row is None or needs_decision:
                 may_follow = self._decide(pod, route, row, placed)
             else:

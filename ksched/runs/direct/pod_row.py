@@ -48,6 +48,7 @@ class Submission:
     )
 
     first_replica: int
+    labels: Mapping[str, Any]
 
     def __init__(
         self, arrival: Arrival, template: PodRows, admitted: Admitted, build: Callable[[PodRow], Pod], gang: Gang | None

@@ -6,7 +6,7 @@ From then on they are in :mod:`.store`, and the ledger follows them as it does i
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from operator import attrgetter
@@ -61,9 +61,10 @@ class Rows:
         self._admitted: tuple[IdentityCache[PodSpec, Admitted | bool], ...] = (IdentityCache(), IdentityCache())
         """For the pods of Jobs and for bare ones; False if they cannot be rows."""
         self._unlisted = Unlisted(cluster.kernel, cluster.scheduler, ledger, recorder, store.unlisted, self._ended)
-        self.placement = Placement(
+        self._placement = Placement(
             cluster.kernel, cluster.scheduler, recorder, self._unlisted, self._start, self.reveal
         )
+        self.proceed: Callable[[], None] = self._placement.proceed
         self._seed = cluster.seed
         self._overhead = ledger.progress.start_overhead
         store.store_row, nodes.start_rows, jobs.create_rows = self.store, self._start, self._create_for_job
@@ -82,8 +83,9 @@ class Rows:
                 arrival.tie_breaks = draws[end : (end := end + count)]
             yield batch
 
-    def submit(self, arrival: Arrival) -> bool:
+    def submit(self, arrival: Arrival, proceeds: bool) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
+        self._placement.is_called_next = proceeds
         template, admitted, is_rows = arrival.objects[0], None, type(arrival.objects[0]) is PodRows
         gang = None if is_rows and GANG_MIN not in template.metadata.annotations else self._ledger.gang_of(arrival)
         if is_rows and arrival.run_ns[0] is not None and not (gang is not None and gang.members):
@@ -135,7 +137,7 @@ class Rows:
         return True
 
     def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
-        store, choice = self._store, self.placement.unlisted_choice(submission, len(indexes))
+        store, choice = self._store, self._placement.unlisted_choice(submission, len(indexes))
         if choice is None:
             self.reveal()
             first, number, now, rows = submission.created, len(self._log), self._kernel.now, []
@@ -157,7 +159,7 @@ class Rows:
         if choice is None:
             self._add(rows)
         else:
-            self.placement.receive_unlisted(batch)
+            self._placement.receive_unlisted(batch)
 
     def _add(self, rows: list[PodRow]) -> None:
         """Register new rows of one submission, and offer them to the scheduler."""
@@ -175,14 +177,14 @@ class Rows:
         """Turn all unlisted pods into rows."""
         if self._unlisted.placed or self._unlisted.new:
             running, new = self._unlisted.reveal(self._exit)
-            self.placement.forget_examples()
+            self._placement.forget_examples()
             self._register(running)
             for rows in new:
                 self._add(rows)
 
     def _enqueue(self) -> None:
         self.reveal()
-        self.placement.enqueue()
+        self._placement.enqueue()
 
     # -- running --------------------------------------------------------------------------------------------
 

@@ -141,9 +141,12 @@ class PodLog:
             self._append(*(map(attrgetter(name), pods) for name in ("key", "workload", "job", "index", "info")))
 
     def _append(self, *columns: Iterable[Any]) -> None:
-        for column, values in zip((self._names, self._workload, self._job, self._index), columns, strict=False):
-            column.extend(values)
-        codes, infos = self._codes, list(columns[-1])
+        keys, workloads, jobs, indexes, specs = columns
+        self._names.extend(keys)
+        self._workload.extend(workloads)
+        self._job.extend(jobs)
+        self._index.extend(indexes)
+        codes, infos = self._codes, list(specs)
         code_of = {info: codes.setdefault(_requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
         self._requests.extend(map(code_of.__getitem__, infos))
 

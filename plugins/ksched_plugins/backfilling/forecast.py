@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from functools import cached_property
 from math import inf, nan
+from typing import Any
 
 import numpy as np
 
@@ -35,7 +36,7 @@ class CapacityForecast:
         left = left[running]
         self.has_overrun = np.count_nonzero(left) < len(left)
         self._ends = now + (np.where(left > 0, left, US) if self.has_overrun else left)
-        changes = [[now], self._ends, [inf]]
+        changes: list[Any] = [[now], self._ends, [inf]]
         held = (requests * plan.sizes[:, None]).take(running, 0)
         steps = [self._capacity.totals(plan.free)[None], held]
         self.starts = np.full(len(requests), nan) if starts is None else starts
@@ -138,7 +139,7 @@ class CapacityForecast:
 
     def overlaps(self, row: int, others: IntArray) -> BoolArray:
         """Return whose reservations begin while a job runs, if it starts now."""
-        starts = self.starts[others]
+        starts: FloatArray = self.starts[others]
         return (starts > self.now) & (starts < self.now + self._lengths.item(row))
 
     def spare_nodes(self, row: int, ahead: IntArray) -> Int64Array | None:
