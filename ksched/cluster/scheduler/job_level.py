@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial, reduce
-from math import inf
-from operator import add, attrgetter
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from operator import attrgetter
+from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
 from ksched.cluster.priorities import PLAN_JOBS
 from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
@@ -39,21 +39,9 @@ if TYPE_CHECKING:
 
 _PATIENCE = 90 * SECOND
 """How long a start waits for stopped pods to terminate and to be replaced."""
-_NOT_BLOCKED = (inf, -inf)
 _POSITION = attrgetter("position")
 _MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
-
-
-class _Awaited(NamedTuple):
-    """The policies have promised to change nothing until there is capacity for this ``job``; None stands for any.
-
-    Jobs from the id ``first_new`` on have arrived since. ``free`` is at least the cluster's total of each resource.
-    """
-
-    job: Job | None
-    first_new: int
-    free: list[int]
 
 
 class Workers(Protocol):
@@ -91,12 +79,10 @@ class JobLevel:
         self._admitted: list[tuple[Job, Start, list[str]]] = []
         """The jobs last handed to the queue, with the uids of those pods."""
         self._stalled: dict[Job, None] = {}
-        self._blocked = _NOT_BLOCKED
-        """The id from which, and the priority up to which, jobs need no plan because they can only wait."""
-        self._may_skip_plans = frameworks[0].direct_choice() is not None and not self._asks_post_filters
-        self._awaited: _Awaited | None = None
+        self._promise: PlanPromise | None = None
+        self._uses_caches = frameworks[0].direct_choice() is not None
         self._needs_check = False
-        """Whether a plan is needed if the awaited capacity is free."""
+        """Whether a plan is needed unless the promise rules out that a job can start."""
         self._arrived: dict[Job, None] = {}
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
@@ -132,11 +118,11 @@ class JobLevel:
                 self.add(other)
             else:
                 self._store.add(other, self._kernel.now, job)
-        (first_new, priority), awaited = self._blocked, self._awaited
-        if job.id >= first_new and pod.priority <= priority and not spec.node_name:
+        promise = None if spec.node_name else self._promise
+        if promise is not None and pod.priority == job.template.priority and promise.only_waits(job):
             self._arrived[job], self._needs_step = None, True
             self.resume()
-        elif awaited is not None and awaited.job is None and job.id >= awaited.first_new and not spec.node_name:
+        elif promise is not None and promise.covers(job):
             self._arrived[job] = None
             self._check_capacity()
         else:
@@ -147,8 +133,8 @@ class JobLevel:
         """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
         uid, node = new.metadata.uid or "", new.spec.node_name
         job = self._store.by_pod.get(uid)
-        if old.spec.containers is not new.spec.containers or new.status.reports_resources:
-            self._awaited = None  # a resize may free capacity
+        if self._promise and (old.spec.containers is not new.spec.containers or new.status.reports_resources):
+            self._promise.free = None  # a resize may free capacity
         if job is None:
             if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
                 self._scheduler.queue.delete(uid)
@@ -175,7 +161,7 @@ class JobLevel:
 
     def remove(self, *pods: PodView, succeeded: bool = False) -> None:
         """Forget pods that have finished or were deleted; they may be known to have ``succeeded``."""
-        only_frees = self._awaited is not None
+        only_frees = True
         for pod in pods:
             uid = pod.uid
             if (job := self._store.by_pod.get(uid)) is None:
@@ -190,11 +176,8 @@ class JobLevel:
             self.planner.leaving.pop(uid, None)
             self.reports.attempts.pop(uid, None)
         self._offered.clear()
-        if only_frees and self._awaited is not None:
-            free, shapes = self._awaited.free, self._capacity.shapes_of(list(pods))
-            for shape in set(shapes):
-                requests = map(shapes.count(shape).__mul__, self._capacity.requests[shape].tolist())
-                free[:] = map(add, free, requests)
+        if only_frees and self._promise is not None and self._promise.free is not None:
+            self._promise.release(pods)
             self._check_capacity()
         else:
             self.replan()
@@ -202,7 +185,7 @@ class JobLevel:
     def quorum_changed(self, member: PodView) -> None:
         """Note that a pod of a gang has succeeded."""
         job = self._store.gang_of(member)
-        if job is None or self._awaited is None or job.curve or job.queued or len(job.nodes) < len(job.pods):
+        if job is None or job.curve or job.queued or len(job.nodes) < len(job.pods):
             self.touch(job)
         else:
             self._store.dirty[job] = None
@@ -219,7 +202,7 @@ class JobLevel:
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
         self._needs_plan = self._needs_step = True
-        self._awaited = None
+        self._promise = None
         self.reports.version += 1
         if not self._is_scheduled:
             self.resume()
@@ -278,10 +261,7 @@ class JobLevel:
         if self._needs_check and not self._needs_plan:
             self._needs_check = False
             self._store.sync(self._kernel.now)
-            awaited = None if self.planner.preempts_by_priority or self._capacity.has_means else self._awaited
-            self._needs_plan = (
-                awaited is None or bool(self._store.stalled) or self._store.may_start(awaited.free, awaited.job)
-            )
+            self._needs_plan = self._promise is None or self._promise.may_start()
         return self._needs_plan
 
     def _plan(self) -> None:
@@ -307,12 +287,7 @@ class JobLevel:
         self.reports.report_waiting(plan, jobs)
         self._arrived.clear()
         is_settled = not (reserves or self._stalled or self._asks_post_filters)
-        priority = plan.blocked_priority if is_settled and len(planner.policies) == 1 else None
-        self._blocked = _NOT_BLOCKED if priority is None else (self._store.next_id, priority)
-        self._awaited = None
-        if is_settled and self._may_skip_plans and plan.only_starts == len(planner.policies):
-            blocked = None if priority is None or plan.blocked is None else jobs.record(plan.blocked)
-            self._awaited = _Awaited(blocked, self._store.next_id, self._capacity.totals(plan.free).tolist())
+        self._promise = PlanPromise(planner, plan, jobs, trusts_capacity=self._uses_caches) if is_settled else None
         self._needs_check = plan.repeats and bool(plan.changes)
         if self._asks_post_filters and plan.changes:
             self._needs_plan |= self._planned_for != planned_before  # to offer the jobs that are left
