@@ -47,8 +47,8 @@ def check_seed(seed, seen):
     """Return the violations of a seed, and count what was revealed."""
     reveal = Unlisted.reveal
 
-    def counted(self, exit_rows):
-        placed, (running, new) = self.placed, reveal(self, exit_rows)
+    def counted(self, *args):
+        placed, (running, new) = self.placed, reveal(self, *args)
         seen.update(ended=placed - len(running), running=len(running), new=len(new))
         seen.update(gangs=sum(row.gang is not None for row in running))
         seen.update(of_jobs=sum(row.submission.job is not None for row in running))

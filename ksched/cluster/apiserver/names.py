@@ -22,16 +22,20 @@ class Names:
         self._generator = streams.generator("apiserver/names")
         self._ready: list[str] = []
         self._uid_head = f"{streams.seed & 0xFFFFFFFF:08x}-0000-4000-8000-"
-        self._uids: list[str] = []  # the next ones, in reverse
         self._uids_made = 0
 
     def uid(self) -> str:
-        """The next uid: in the form of a UUID, unique within the run."""
-        if not self._uids:
-            first = self._uids_made + 1
-            self._uids_made += _BLOCK
-            self._uids = [f"{self._uid_head}{number:012x}" for number in range(self._uids_made, first - 1, -1)]
-        return self._uids.pop()
+        """Return the next uid: in the form of a UUID, unique within the run."""
+        return self.uid_at(self.reserve_uids(1))
+
+    def reserve_uids(self, count: int) -> int:
+        """Take the next uids without building them, and return the number of the first."""
+        self._uids_made += count
+        return self._uids_made - count + 1
+
+    def uid_at(self, number: int) -> str:
+        """Return the uid with a number."""
+        return f"{self._uid_head}{number:012x}"
 
     def generate(self, base: str) -> str:
         """``base`` and five random characters; a base too long for a name is cut."""

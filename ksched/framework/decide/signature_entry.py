@@ -20,7 +20,7 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     counts_of,
 )
-from ksched.framework.decide.lookahead import Lookahead
+from ksched.framework.decide.lookahead import Evaluate, Lookahead
 from ksched.framework.decide.plain import NO_OPINION
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.totals import StateTotals
@@ -192,11 +192,11 @@ class SignatureEntry(CachedResults):
             self._lookahead.record_miss(changed[0], lambda: scored)
         return scored
 
-    def look_ahead(self, row: int, streak: int, scored: Callable[[], Scored]) -> None:
+    def look_ahead(self, row: int, streak: int, scored: Callable[[], Scored], evaluate: Evaluate | None) -> None:
         """Note that ``totals`` has met a new state of ``row``, after a ``streak`` of single changes."""
         if self._memo.misses != self._misses_before:
             self._lookahead.streak = streak
-            self._lookahead.record_miss(row, scored)
+            self._lookahead.record_miss(row, scored, evaluate)
             self._misses_before = self._memo.misses
 
     def _refresh_totals(self, rows: IntArray, moved: int, changed: Rows | None) -> Int64Array:

@@ -31,6 +31,7 @@ UNSCORED = 1 << 62
 """The total of a feasible node that has yet to be scored."""
 _UNCHECKED = -1
 _MAX_STATES = 1 << 12
+_FEW_ROWS = 16
 
 
 class NoLongerValid(Exception):
@@ -90,7 +91,8 @@ class StateTotals:
         self._top = REJECTED
         self._tied: Rows = []
         """The scored rows with the highest total, ``_top``, ascending; empty while they are unknown."""
-        self._may_have_unscored = False
+        self._unscored: list[int] | None = []
+        """Rows that include all that are UNSCORED; None if those may be any."""
         self.rows: IntArray = np.arange(table.n)
         self._is_listed = bytearray(b"\1") * table.n
         """By row: whether its scores are in the arrays of ``_scores``. The others are memoised by state."""
@@ -127,7 +129,9 @@ class StateTotals:
             self._tied = self._tied.tolist()
         if missing := self._recall(rows):
             verdicts = self._dynamic_verdicts(missing).tolist()
-            self._remember(missing, [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts])
+            self._remember(
+                map(self._state_of, missing), [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts]
+            )
             self._recall(missing)
 
     def _recall(self, rows: list[int]) -> list[int]:
@@ -150,8 +154,8 @@ class StateTotals:
 
     def _set_total(self, row: int, total: int) -> None:
         before, self._totals[row], tied = self._totals[row], total, self._tied
-        if total == UNSCORED:
-            self._may_have_unscored = True
+        if total == UNSCORED and self._unscored is not None:
+            self._unscored = [*self._unscored, row] if len(self._unscored) < _FEW_ROWS else None
         if not isinstance(tied, list) or not tied:
             self._tied = []
         elif total > self._top and total != UNSCORED:
@@ -161,10 +165,10 @@ class StateTotals:
         elif before == self._top:
             del tied[bisect_left(tied, row)]
 
-    def _remember(self, rows: list[int], results: Iterable[tuple[int, int]]) -> None:
+    def _remember(self, states: Iterable[Hashable], results: Iterable[tuple[int, int]]) -> None:
         if len(self._known) > _MAX_STATES:
             self._known.clear()
-        self._known.update(zip(map(self._state_of, rows), results, strict=True))
+        self._known.update(zip(states, results, strict=True))
 
     def _filter_many(self, rows: IntArray) -> None:
         first = self._dynamic_verdicts(rows)
@@ -173,7 +177,7 @@ class StateTotals:
             first = np.where(orders[static] < orders[first], static, first)
         self.first[rows] = first
         self.totals[rows] = np.where(first, REJECTED, UNSCORED)
-        self._tied, self._may_have_unscored = [], True
+        self._tied, self._unscored = [], None
 
     def _dynamic_verdicts(self, rows: Rows) -> AnyArray:
         first = None
@@ -195,33 +199,43 @@ class StateTotals:
             NoLongerValid: The totals must be discarded.
         """
         totals = self.totals
-        if self._may_have_unscored:
-            is_unscored = totals == UNSCORED
-            rows = rows_where(is_unscored)
-            if len(rows) == 1 and not needs_scores and np.count_nonzero(self.first) == len(totals) - 1:
+        if self._unscored != []:
+            if self._unscored is None:
+                rows = rows_where(totals == UNSCORED)
+            else:
+                rows = sorted({row for row in self._unscored if self._totals[row] == UNSCORED})
+            if len(rows) == 1 and not needs_scores and not len(self._tied) and self._has_one_feasible_node():
+                self._unscored = list(rows)
                 return rows
             if len(rows):
-                self._score(rows, is_unscored)
-            self._may_have_unscored = False
+                self._score(rows, needs_scores)
+            self._unscored = []
         if not len(self._tied):
             self._top = totals.item(totals.argmax())
             self._tied = [] if self._top == REJECTED else (totals == self._top).nonzero()[0]
         return self._tied
 
-    def _score(self, rows: Rows, is_unscored: BoolArray) -> None:
-        if self._unchecked:
-            self._check_static(is_unscored, rows if isinstance(rows, list) else rows.tolist())
+    def _has_one_feasible_node(self) -> bool:
+        return len(self.first) == 1 or np.count_nonzero(self.first) == len(self.first) - 1
+
+    def _sum(self, rows: Rows, *, lists_scores: bool = False) -> Int64Array:
         totals = np.full(len(rows), self._constant)
         for part in self._dynamic:
             raw = part.column.results(rows)
             if not (raw.item(raw.argmin()) >= 0 and raw.item(raw.argmax()) <= MAX_NODE_SCORE):
                 check_bounds(part.plugin, raw, raw, NodeView(self.table, rows))
             scores = raw.astype(np.int64, copy=False)
-            if not isinstance(rows, list):
+            if lists_scores:
                 self._scores[part].listed[rows] = scores
             totals += scores if part.weight == 1 else part.weight * scores
         if self._dynamic_reads() != self._reads:
             raise NoLongerValid
+        return totals
+
+    def _score(self, rows: Rows, needs_scores: bool) -> None:
+        if self._unchecked:
+            self._check_static(rows if isinstance(rows, list) else rows.tolist())
+        totals = self._sum(rows, lists_scores=not isinstance(rows, list))
         if not isinstance(rows, list):
             self.totals[rows], self._tied = totals, []
             np.frombuffer(self._is_listed, dtype=np.bool_)[rows] = True
@@ -230,18 +244,26 @@ class StateTotals:
         for row, total in zip(rows, results, strict=True):
             self._is_listed[row] = False
             self._set_total(row, total)
-        self._remember(rows, [(PASSES, total) for total in results])
+        self._remember(map(self._state_of, rows), [(PASSES, total) for total in results])
         if self._streak:
-            self._entry.look_ahead(rows[0], self._streak, self._feasible)
+            keeps_totals = not needs_scores and all(part.column.reads_only_resources for part in self._dynamic)
+            self._entry.look_ahead(rows[0], self._streak, self._feasible, self._learn if keeps_totals else None)
 
-    def _check_static(self, mask: AnyArray, rows: list[int]) -> None:
+    def _learn(self, rows: IntArray, states: AnyArray) -> None:
+        """Remember the verdicts and totals of rows that are temporarily in other ``states``."""
+        verdicts, totals = self._dynamic_verdicts(rows), np.full(len(rows), REJECTED)
+        if len(feasible := (verdicts == PASSES).nonzero()[0]):
+            totals[feasible] = self._sum(rows[feasible])
+        self._remember(states.tolist(), zip(verdicts.tolist(), totals.tolist(), strict=True))
+
+    def _check_static(self, rows: list[int]) -> None:
         """Make sure that the static scores hold for nodes that are feasible for the first time."""
         exceptions = self._exceptions
         if not (new := [row for row in rows if exceptions[row] == _UNCHECKED]):
             return
         for part in self._static_parts:
             if part.column.stale[new].any():
-                part.column.refresh_where(mask)
+                part.column.refresh_where(self.totals == UNSCORED)
             if part.column.groups & USAGE or not part.column.uniform:
                 raise NoLongerValid
         for row in new:

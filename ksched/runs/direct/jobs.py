@@ -7,6 +7,7 @@ Only syncs that the scheduler can notice are kernel events. The others are made 
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
@@ -63,6 +64,7 @@ class TraceJob(Owner):
         "spec",
         "submission",
         "succeeded",
+        "succeeded_rows",
         "uid",
         "vacant",
     )
@@ -79,6 +81,7 @@ class TraceJob(Owner):
         self.run_ns = run_ns
         self.pods = {}
         self.succeeded: list[str] = []
+        self.succeeded_rows = array("q")
         self.vacant = list(range(MAX_PODS_PER_SYNC, len(run_ns))) if len(run_ns) > MAX_PODS_PER_SYNC else []
         """Indexes that need a pod."""
         self.failures = _NO_FAILURES
@@ -113,9 +116,14 @@ class TraceJob(Owner):
         elif pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
             self.controller.note_event(self)
 
-    def pods_succeeded(self, uids: Iterable[str]) -> None:
+    def pod_succeeded(self, uid: str) -> None:
         self.last_success = self.controller.note_event(self)
-        self.succeeded += uids
+        self.succeeded.append(uid)
+
+    def rows_succeeded(self, numbers: Iterable[int]) -> None:
+        """Take note of pods that have succeeded without being objects, by their rows in the table ``pods``."""
+        self.last_success = self.controller.note_event(self)
+        self.succeeded_rows.extend(numbers)
 
 
 class Jobs:
@@ -124,6 +132,7 @@ class Jobs:
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
         self.create_rows: Callable[[TraceJob, Sequence[int]], bool] = lambda job, indexes: False
         """Creates pods as rows, and returns whether it could."""
+        self.purge_rows: Callable[[Iterable[int], int], object] = lambda numbers, t_us: None
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
@@ -262,11 +271,13 @@ class Jobs:
             # Each sync's first write requests the next sync, and pods and Jobs arrive through separate watches.
             group.sort(key=lambda sync: bool(sync[1]), reverse=bool(group[0][1]))
         for job, _ in group:
-            if len(job.succeeded) < len(job.run_ns):
+            if len(job.succeeded) + len(job.succeeded_rows) < len(job.run_ns):
                 self._request(job, now, self._batch_period, after_syncs=False)
             else:
                 del self._jobs[job.name]
-                self._store.purge(job.succeeded, now // 1000)
+                self.purge_rows(job.succeeded_rows, now // 1000)
+                if job.succeeded:
+                    self._store.purge(job.succeeded, now // 1000)
 
     def _pod_writes(self, job: TraceJob, indexes: Sequence[int]) -> Iterator[None]:
         """Create pods in batches of 1, 2, 4 ... and release the failed ones. Yield for each round trip."""

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
 
 _BATCH = 256
-_UID = attrgetter("uid")
+_NUMBER = attrgetter("number")
 
 
 class Rows:
@@ -68,6 +68,7 @@ class Rows:
         self._seed = cluster.seed
         self._overhead = ledger.progress.start_overhead
         store.store_row, nodes.start_rows, jobs.create_rows = self.store, self._start, self._create_for_job
+        jobs.purge_rows = self._log.purged_rows
         store.before_adding = self._enqueue
         store.unfinished.on_rows_bound = self._events.rows_bound
         ledger.follow_pod, ledger.follow_all = self._store_by_uid, self._store_all
@@ -136,28 +137,22 @@ class Rows:
             self._enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
-    def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
+    def _create(self, submission: Submission, new_names: Iterable[str], indexes: Sequence[int]) -> None:
         store, choice = self._store, self._placement.unlisted_choice(submission, len(indexes))
         if choice is None:
             self.reveal()
-            first, number, now, rows = submission.created, len(self._log), self._kernel.now, []
-        else:
-            batch = Batch(submission, indexes, choice)
-        for place, name in enumerate(names):
+        names = []
+        for name in new_names:
             if name in store.rows or name in store.by_name or name in store.unlisted:
                 raise NeedsFullModel(f"two pods are named {name}")
-            if choice is None:
-                rows.append(
-                    PodRow(submission, name, self._names.uid(), indexes[place], first + place, number + place, now)
-                )
-                store.rows[name] = rows[-1]
-            else:
-                store.unlisted.add(name)
-                batch.names.append(name)
-                batch.uids.append(self._names.uid())
-        submission.created += len(indexes)
+            store.unlisted.add(name)
+            names.append(name)
+        batch = Batch(submission, names, indexes, self._names.reserve_uids(len(names)), choice)
+        submission.created += len(names)
         if choice is None:
-            self._add(rows)
+            store.unlisted.clear()
+            batch.time, batch.number = self._kernel.now, len(self._log)
+            self._add(batch.rows(range(len(names)), self._names))
         else:
             self._placement.receive_unlisted(batch)
 
@@ -176,7 +171,7 @@ class Rows:
     def reveal(self) -> None:
         """Turn all unlisted pods into rows."""
         if self._unlisted.placed or self._unlisted.new:
-            running, new = self._unlisted.reveal(self._exit)
+            running, new = self._unlisted.reveal(self._names, self._exit)
             self._placement.forget_examples()
             self._register(running)
             for rows in new:
@@ -213,14 +208,14 @@ class Rows:
             del self._store.rows[row.name], self._by_uid[row.uid], submission.rows[row.position]
             positions.append(row.position)
         run_ns = submission.arrival.run_ns[row.position] or 0
-        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead, purged=submission.job is None)
-        self._ended(submission, positions, map(_UID, rows))
+        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead)
+        self._ended(submission, positions, map(_NUMBER, rows))
         self._events.rows_succeeded(rows)
 
-    def _ended(self, submission: Submission, positions: list[int], uids: Iterable[str]) -> None:
+    def _ended(self, submission: Submission, positions: list[int], numbers: Iterable[int]) -> None:
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
         if submission.job is not None:
-            submission.job.pods_succeeded(uids)
+            submission.job.rows_succeeded(numbers)
         submission.unfinished -= len(positions)
         if not submission.unfinished and (submission.job or submission.gang):
             self._release(submission)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.deletion import DeleteOptions, Remove, begin_deletion, ready_to_remove
@@ -29,8 +29,8 @@ class Owner:
     def pod_changed(self, stored: StoredPod, old: Pod) -> None:
         """React to an update of one of its pods."""
 
-    def pods_succeeded(self, uids: Iterable[str]) -> None:
-        """Take note of pods that have succeeded, to :meth:`PodStore.purge` them later."""
+    def pod_succeeded(self, uid: str) -> None:
+        """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
 
 
 class StoredPod:
@@ -242,7 +242,7 @@ class PodStore:
             self.purge((stored.uid,), None)
         else:
             del stored.owner.pods[stored]
-            stored.owner.pods_succeeded([stored.uid])
+            stored.owner.pod_succeeded(stored.uid)
         if self.everything is not None:
             finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
             self.everything.send(finished)

@@ -12,6 +12,7 @@ from itertools import chain
 from operator import attrgetter
 from typing import Any
 
+from ksched.cluster.apiserver.names import Names
 from ksched.cluster.priorities import END
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework.decide.direct import DirectChoice
@@ -34,31 +35,47 @@ class Batch:
     """
 
     __slots__ = (
-        *("choice", "devices", "first", "indexes", "names", "nodes"),
-        *("number", "run_ns", "submission", "time", "uids"),
+        *("choice", "devices", "first", "first_uid", "indexes", "names"),
+        *("nodes", "number", "run_ns", "submission", "time"),
     )
 
     number: int
     time: int
 
-    def __init__(self, submission: Submission, indexes: Sequence[int], choice: DirectChoice) -> None:
-        self.submission, self.first, self.indexes, self.choice = submission, submission.created, indexes, choice
+    def __init__(
+        self,
+        submission: Submission,
+        names: list[str],
+        indexes: Sequence[int],
+        first_uid: int,
+        choice: DirectChoice | None,
+    ) -> None:
+        self.submission, self.first, self.choice = submission, submission.created, choice
+        self.names, self.indexes, self.first_uid = names, indexes, first_uid
         self.run_ns: Any = submission.arrival.run_ns[self.first : self.first + len(indexes)]
-        self.names: list[str] = []
-        self.uids: list[str] = []
         self.nodes: list[int] = []
         self.devices: list[tuple[int, ...]] = []
 
-    def row(self, place: int) -> PodRow:
-        """Create the row of one of the pods."""
-        name, uid, index = self.names[place], self.uids[place], self.indexes[place]
-        return PodRow(self.submission, name, uid, index, self.first + place, self.number + place, self.time)
+    def rows(self, places: Iterable[int], names: Names) -> list[PodRow]:
+        """Create the rows of some of the pods."""
+        return [
+            PodRow(
+                self.submission,
+                self.names[n],
+                names.uid_at(self.first_uid + n),
+                self.indexes[n],
+                self.first + n,
+                self.number + n,
+                self.time,
+            )
+            for n in places
+        ]
 
 
 class Unlisted:
     """The unlisted pods of a run. ``names`` has those of the pods that exist.
 
-    ``ended`` is called with a submission and the positions and uids of pods that have succeeded.
+    ``ended`` is called with a submission and the positions and numbers of pods that have succeeded.
     """
 
     def __init__(
@@ -68,7 +85,7 @@ class Unlisted:
         ledger: JobLedger,
         recorder: Recorder,
         names: set[str],
-        ended: Callable[[Submission, list[int], Iterable[str]], object],
+        ended: Callable[[Submission, list[int], Iterable[int]], object],
     ) -> None:
         self._kernel, self._scheduler, self._ledger, self._recorder = kernel, scheduler, ledger, recorder
         self._table, self._log, self._names, self._ended = scheduler.cache.table, recorder.pods, names, ended
@@ -102,6 +119,7 @@ class Unlisted:
         for batch in batches:
             submission, first, count = batch.submission, batch.first, len(batch.names)
             example = submission.admitted.example
+            assert batch.choice is not None
             if submission.gang is None or batch.choice.all_fit([example] * count, now):
                 for draw in submission.arrival.tie_breaks[first : first + count]:
                     if (row := batch.choice.row_for_any(example, draw, now)) is None:
@@ -140,9 +158,11 @@ class Unlisted:
             self._names.remove(batch.names[place])
             positions.append(batch.first + place)
         self._log.running -= len(places)
-        self._ended(batch.submission, positions, map(batch.uids.__getitem__, places))
+        self._ended(batch.submission, positions, map(batch.number.__add__, places))
 
-    def reveal(self, exit_rows: Callable[[list[PodRow]], object]) -> tuple[list[PodRow], list[list[PodRow]]]:
+    def reveal(
+        self, names: Names, exit_rows: Callable[[list[PodRow]], object]
+    ) -> tuple[list[PodRow], list[list[PodRow]]]:
         """Turn all pods into rows. The timers of those that run will call ``exit_rows``.
 
         Returns:
@@ -153,7 +173,7 @@ class Unlisted:
         gangs: dict[Batch, list[PodRow]] = {}
         for timer in self._timers.values():
             batch, places = timer.args
-            rows = list(map(batch.row, places))
+            rows = batch.rows(places, names)
             timer.fn, timer.args = exit_rows, (rows,)
             for row, place in zip(rows, places, strict=True):
                 row.node_name, row.started_ns, row.exit = table.node_names[batch.nodes[place]], batch.time, timer
@@ -164,12 +184,12 @@ class Unlisted:
                 gangs.setdefault(batch, []).extend(rows)
         for batch, rows in gangs.items():
             ended = set(range(len(batch.names))) - {row.position for row in rows}
-            events.gang_revealed(rows, list(map(batch.row, sorted(ended))))
+            events.gang_revealed(rows, batch.rows(sorted(ended), names))
         self._log.revoke_ends(running)
         new, number = [], len(self._log)
         for batch in self.new:
             batch.time, batch.number = now, number
-            new.append(list(map(batch.row, range(len(batch.names)))))
+            new.append(batch.rows(range(len(batch.names)), names))
             number += len(batch.names)
         self._pause = _PAUSE if self.placed < _FEW_PODS else 0
         self.new, self.placed, self._timers = [], 0, {}

@@ -166,8 +166,6 @@ class PodLog:
         self._count += count
         self.running += count
         self.scheduled += count
-        if batch.submission.job is not None:
-            self._row.update(zip(batch.uids, range(first, self._count), strict=True))
         while self._count > self._room:
             self._grow()
         return first
@@ -291,14 +289,13 @@ class PodLog:
         self.running += count
         self.scheduled += count
 
-    def finished(self, pods: Sequence[PodRow], t_us: int, useful_ns: int, wasted_ns: int, *, purged: bool) -> None:
-        """Record that the first attempts of replicas have done all their work, and whether the pods are gone too."""
+    def finished(self, pods: Sequence[PodRow], t_us: int, useful_ns: int, wasted_ns: int) -> None:
+        """Record that the first attempts of replicas have done all their work."""
         for pod in pods:
             row = pod.number
             self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = t_us
             self._replica[row], self._useful_ns[row], self._wasted_ns[row] = pod.index, useful_ns, wasted_ns
-            if purged:
-                del self._row[pod.uid]
+            del self._row[pod.uid]
         self.running -= len(pods)
 
     def succeeded(self, uid: str, t_us: int) -> None:
@@ -310,6 +307,11 @@ class PodLog:
         """Record that such pods were deleted, or garbage-collected if there is no time."""
         for uid in uids:
             self._t_deleted[self._row.pop(uid)] = NEVER if t_us is None else t_us
+
+    def purged_rows(self, rows: Iterable[int], t_us: int) -> None:
+        """Record that pods which have :meth:`finished` were deleted."""
+        for row in rows:
+            self._t_deleted[row] = t_us
 
     def assigned(self, row: int, replica: int) -> None:
         """Record which replica a pod is an attempt of."""
@@ -475,7 +477,8 @@ class PodLog:
         if as_tried:
             codes = codes[numbers(self._tried)]
         demand = np.zeros((len(codes) + 1, 3), dtype=np.int64)
-        np.cumsum(self._distinct_requests()[codes, :3], axis=0, out=demand[1:])
+        for resource, requests in enumerate(self._distinct_requests()[:, :3].T):
+            np.cumsum(requests[codes], out=demand[1:, resource])
         return demand
 
 
