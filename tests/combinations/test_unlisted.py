@@ -58,10 +58,11 @@ def check_seed(seed, seen):
         return check(intermittent(seed)).violations
 
 
+@pytest.mark.parametrize("seeds", [range(10), pytest.param(range(10, 200), marks=pytest.mark.release)], ids=str)
 @pytest.mark.slow
-def test_unlisted_pods_give_the_tables_of_the_full_model():
+def test_unlisted_pods_give_the_tables_of_the_full_model(seeds):
     seen = Counter()
-    for seed in range(16):
+    for seed in seeds:
         assert check_seed(seed, seen) == {}, seed
     assert all(seen[kind] > 5 for kind in ("ended", "running", "new", "gangs", "of_jobs")), seen
 

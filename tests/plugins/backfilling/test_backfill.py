@@ -10,6 +10,7 @@ from unittest.mock import patch
 import pytest
 
 from ksched.framework.jobs.capacity import Capacity
+from ksched.framework.jobs.planner import Planner
 from ksched.testing import check_plugin
 from ksched_plugins.backfilling.backfill import Backfill
 from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
@@ -124,6 +125,20 @@ def test_conservative_backfilling_starts_each_job_at_its_earliest_time(tmp_path)
 def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
     jobs = drawn(5, number=25)
     assert simulated(tmp_path, jobs, 1, 1, nodes=PROCESSORS, gangs=True) == easy(jobs)
+
+
+@pytest.mark.parametrize("gangs", [False, True])
+@pytest.mark.slow
+def test_skipping_plans_while_no_job_fits_changes_no_start(tmp_path, monkeypatch, gangs):
+    def counted(folder):
+        folder.mkdir()
+        with patch.object(Planner, "plan", autospec=True, side_effect=Planner.plan) as plan:
+            return simulated(folder, drawn(3), 1, 1, nodes=5 if gangs else 1, gangs=gangs), plan.call_count
+
+    starts, plans = counted(tmp_path / "skipping")
+    monkeypatch.setenv("KSCHED_PLAIN", "1")
+    plain_starts, plain_plans = counted(tmp_path / "plain")
+    assert starts == plain_starts and plans < 0.8 * plain_plans
 
 
 @pytest.mark.slow

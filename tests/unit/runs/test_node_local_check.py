@@ -36,6 +36,11 @@ FALSE = {
     def reserve(self, cycle, pod, node_name):
         self.calls += 1
 """,
+    "late": """
+    def score(self, cycle, pod, nodes):  # true to its declaration while every decision is checked
+        free = nodes.free("cpu")
+        return 100 - 100 * free / (free.max() if pod.request("cpu") == 250 else nodes.allocatable("cpu"))
+""",
     "signature": """
     def signature(self, pod):
         return ()
@@ -53,13 +58,15 @@ TRUE = """
 def prepare(folder, method, declared):
     folder.mkdir(exist_ok=True)
     pods = [{"t_submit": i * S, "run_us": 9 * S, "cpu_milli": 500.0 * (1 + i % 3)} for i in range(30)]
+    pods += [{"t_submit": i * S, "run_us": 9 * S, "cpu_milli": 250.0} for i in range(30, 50)]
     make_trace(folder, pods, [{}] * 4)
     (folder / "own.py").write_text(PLUGIN.format(declared=declared, method=method))
     return {"policy": {"own": {"plugins": ["own.py:Own"]}}}
 
 
-def replay(folder, method, declared):
-    return run_one(folder, {"mode": "timestamp", "expand": "pods"}, axes=prepare(folder, method, declared))
+def replay(folder, method, declared, decisions="all"):
+    options = {"mode": "timestamp", "expand": "pods", "decisions": decisions}
+    return run_one(folder, options, axes=prepare(folder, method, declared))
 
 
 @pytest.mark.parametrize("method", FALSE.values(), ids=FALSE)
@@ -69,6 +76,14 @@ def test_a_false_declaration_gives_the_schedule_without_it_and_a_warning(tmp_pat
     assert columns(cached, "pods", "node", "t_scheduled_us") == columns(plain, "pods", "node", "t_scheduled_us")
     assert cached.uncached == ("Own",) and "declares node_local" in cached.warnings[0]
     assert not plain.uncached
+
+
+@pytest.mark.parametrize("kind", ["relative score", "relative filter", "signature", "late"])
+@pytest.mark.slow
+def test_a_false_declaration_is_found_among_unlisted_pods(tmp_path, kind):
+    cached, plain = (replay(tmp_path / str(declared), FALSE[kind], declared, "none") for declared in (True, False))
+    assert columns(cached, "pods", "node", "t_scheduled_us") == columns(plain, "pods", "node", "t_scheduled_us")
+    assert cached.uncached == ("Own",)
 
 
 @pytest.mark.slow
