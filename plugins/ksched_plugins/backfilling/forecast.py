@@ -139,8 +139,8 @@ class CapacityForecast:
 
     def overlaps(self, row: int, others: IntArray) -> BoolArray:
         """Return whose reservations begin while a job runs, if it starts now."""
-        starts: FloatArray = self.starts[others]
-        return (starts > self.now) & (starts < self.now + self._lengths.item(row))
+        starts = self.starts[others]
+        return np.asarray((starts > self.now) & (starts < self.now + self._lengths.item(row)))
 
     def spare_nodes(self, row: int, ahead: IntArray) -> Int64Array | None:
         """Return how many pods of a job each node can take without delaying the jobs ``ahead``; None for any."""
