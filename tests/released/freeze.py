@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import sys
 from pathlib import Path
 
@@ -39,6 +40,7 @@ def freeze_interface(folder: Path) -> None:
 def freeze_results(folder: Path) -> None:
     """Run the experiment, and keep its results and metric values without paths of this machine."""
     results = folder / "results"
+    shutil.rmtree(results, ignore_errors=True)
     ksched.run_experiment(folder / "experiment.yaml", results, jobs=1, progress=False)
     ksched.compare(ksched.open_results(results)).per_run.to_csv(folder / "per_run.csv", index=False)
     (results / "origin.json").write_text(json.dumps({"experiment": "/moved/experiment.yaml", "data": None}) + "\n")
