@@ -17,6 +17,7 @@ from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.invoke import Raw, call_plugin, raw_scores
 from ksched.framework.decide.verdicts import Verdicts
+from ksched.framework.protocols import is_shipped
 from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
 from ksched.tables.changes import Rows, rows_where
@@ -24,6 +25,7 @@ from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
 
 _INPUTS = RESOURCES | DEVICE_STATE | SPECIFIC
 _MEMO_SIZE = 1 << 16
+_FEW_SHORTAGES = 10
 
 Positions = tuple[int, int, int]
 """Change log positions of all column groups, in the order of GROUPS."""
@@ -208,7 +210,7 @@ class FilterColumn(CachedColumn):
     ``rejects`` is False while every result, memoised ones included, is a pass; then the codes need not be read.
     """
 
-    __slots__ = ("_order", "_verdicts", "codes", "rejects")
+    __slots__ = ("_by_shortage", "_order", "_required", "_verdicts", "codes", "rejects")
 
     def __init__(
         self,
@@ -225,12 +227,35 @@ class FilterColumn(CachedColumn):
         self._order = order
         self.codes: Int32Array = np.array([], dtype=np.int32)
         self.rejects = False
+        self._by_shortage: dict[tuple[int, ...], float] = {}
+        self._required: Mapping[str, int] = {}
+        if is_shipped(plugin) and hasattr(plugin, "required_resources"):
+            self._required = call_plugin(plugin, "required_resources", pod)
+
+    def results_of_few(self, rows: list[int]) -> list[float]:
+        """Memoise the verdicts of a resource filter by what a node lacks, which recurs far more than its state."""
+        table = self.table
+        has_devices = table.served is not None and table.served.classes
+        if not self._required or len(rows) > _FEW_SHORTAGES or has_devices or not self.is_memoised:
+            return super().results_of_few(rows)
+        needs = [(table.resources.get(name), amount) for name, amount in self._required.items()]
+        shortages = []
+        for row in rows:
+            size, used = table.allocatable[:, row].tolist(), table.requested[:, row].tolist()
+            shortages.append(
+                tuple([3 if at is None else (size[at] - used[at] < n) + (size[at] < n) for at, n in needs])
+            )
+        found: list[Any] = list(map(self._by_shortage.get, shortages))
+        if None in found:
+            found = self._evaluate(rows)[1].tolist()
+            self._by_shortage.update(zip(shortages, found, strict=True))
+        return found
 
     def refresh(self, entry: Watermark | None = None) -> None:
         """Filter the changed nodes again; see :meth:`_changed` for ``entry``."""
         rows = self._changed(entry)
         if rows is None:
-            self._token, self.rejects = object(), False
+            self._token, self.rejects, self._by_shortage = object(), False, {}
             if self.table.n:
                 self.codes = self._compute(NodeView(self.table))
         elif len(rows := self._recall(rows, self.codes)):

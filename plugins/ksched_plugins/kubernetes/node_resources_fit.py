@@ -164,7 +164,10 @@ class NodeResourcesFit:
         return Rejections(needs.reasons, short)
 
     def required_resources(self, pod: PodView) -> dict[str, int]:
-        """Return the amounts that must be free: :meth:`filter` rejects exactly the nodes that have less of any."""
+        """Return the amounts that must be free: :meth:`filter` rejects exactly the nodes that have less of any.
+
+        Its reasons follow from which of them a node lacks, and which it would lack even if it were empty.
+        """
         return {PODS: 1} | {resource: wanted for resource, wanted, _ in self._checked(pod)}
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
