@@ -12,7 +12,7 @@ import tempfile
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import IO, Any, Final
@@ -31,6 +31,7 @@ from ksched.documents import (
     wrong_value,
 )
 from ksched.errors import InputError, nearest
+from ksched.objects.apis.autoscaling_v1 import to_v2
 from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.machinery.base import KubeModel, camel, json_names, share_fields_set
 from ksched.objects.machinery.meta import KubeObject
@@ -292,6 +293,9 @@ def _items(data: Any, document: Document, path: KeyPath) -> Iterator[tuple[Any, 
 
 def _parse(cls: type[KubeObject], data: Any, document: Document, path: KeyPath) -> KubeObject:
     if data.get("apiVersion") in cls.OLDER_VERSIONS:
+        if data["apiVersion"] == "autoscaling/v1":
+            with suppress(AttributeError, LookupError, TypeError, ValueError):  # validation names what is malformed
+                data = to_v2(data)
         data = {**data, "apiVersion": cls.API_VERSION}
     try:
         return cls.model_validate(data, by_alias=True, by_name=False)

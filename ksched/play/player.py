@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import replace
+from functools import cache
 from itertools import count
+from typing import Any
 
 from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
@@ -13,13 +15,22 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
-from ksched.objects import ManifestWarning, Node
+from ksched.objects import KubeObject, ManifestWarning, Node
 from ksched.objects.apis.coscheduling import CoschedulingGroup
+from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
 from ksched.play.observer import Observer
 from ksched.play.record import Record, Request
-from ksched.play.remarks import inactive_autoscalers, invalid_loads, never_ending, unavailable_metrics, without_effect
+from ksched.play.remarks import (
+    inactive_autoscalers,
+    invalid_loads,
+    missing_configuration,
+    never_ending,
+    unavailable_metrics,
+    unbound_pods,
+    without_effect,
+)
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.units import SECOND
@@ -99,9 +110,10 @@ def _play(file: Play, cell: Cell) -> Record:
     )
     Observer(cluster, record)
     _await_registration(cluster)
+    last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {_identity(node): node for node in nodes}
     for step in others:
         cluster.run(step.at_ns)
-        _apply_step(cluster, step)
+        _apply_step(cluster, step, last_applied)
         if step.at_ns:
             record.marks.append((step.at_ns, step.title()))
     cluster.run(file.span_ns)
@@ -111,7 +123,8 @@ def _play(file: Play, cell: Cell) -> Record:
     for warning in (
         *without_effect(options, record),
         *of_features,
-        *cluster.kubelets.warnings,
+        *dict.fromkeys([*cluster.kubelets.warnings, *unbound_pods(cluster)]),
+        *missing_configuration(applied),
         *addon_warnings(cluster, applied),
         *never_ending(cluster),
         *unavailable_metrics(applied),
@@ -139,10 +152,31 @@ def _await_registration(cluster: AssembledCluster) -> None:
         cluster.run(upcoming)
 
 
-def _apply_step(cluster: AssembledCluster, step: Step) -> None:
+def _apply_step(
+    cluster: AssembledCluster, step: Step, last_applied: dict[tuple[type[KubeObject], str], KubeObject]
+) -> None:
     """Apply a step, retrying while the api-server is unavailable."""
     client = PersistentClient(cluster.client)
     for cls, key in step.delete:
         namespace, _, name = key.rpartition("/")
         client.delete(cls, namespace or None, name)
-    cluster.submit_all(step.apply)
+        last_applied.pop((cls, key), None)
+    merged, stored = [], cache(cluster.objects)
+    for obj in step.apply:
+        cls, key = _identity(obj)
+        last = last_applied.get((cls, key))
+        merged.append(obj if last is None else _merged(obj, last, stored(cls).get(key)))
+        last_applied[cls, key] = obj
+    cluster.submit_all(merged)
+
+
+def _identity(obj: KubeObject) -> tuple[type[KubeObject], str]:
+    return type(obj), f"{obj.namespace or 'default'}/{obj.name}" if obj.NAMESPACED else obj.name
+
+
+def _merged(new: Any, last: Any, live: Any) -> Any:
+    """Keep the live value of each spec field that neither manifest sets, as ``kubectl apply`` does."""
+    if not isinstance(getattr(live, "spec", None), KubeModel) or new.spec is None or last.spec is None:
+        return new
+    kept = live.spec.model_fields_set - new.spec.model_fields_set - last.spec.model_fields_set
+    return new.replaced(spec=new.spec.replaced(**{name: getattr(live.spec, name) for name in kept}))

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from ksched.cluster.controllers.apps.scaling import LOAD
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
-from ksched.objects import KubeObject
+from ksched.objects import KubeObject, Node
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.ignored import ignored_fields
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import EPHEMERAL_STORAGE, allocatable_amounts, pod_requests
 from ksched.objects.wellknown import RUNNING
 from ksched.play.record import Record
 from ksched.play.words import clock
@@ -17,6 +20,9 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 
 _NO_RESOURCE_METRIC = ("FailedGetResourceMetric", "FailedGetContainerResourceMetric")
+_REFERENCES = dict.fromkeys(("configMap", "configMapRef", "configMapKeyRef"), "ConfigMap") | dict.fromkeys(
+    ("secret", "secretRef", "secretKeyRef"), "Secret"
+)
 
 
 def without_effect(options: ClusterOptions, record: Record) -> Iterator[str]:
@@ -44,6 +50,39 @@ def never_ending(cluster: AssembledCluster) -> Iterator[str]:
                 f"Job {name} never finishes because {container} has no run time: give its pods the annotation "
                 f'{CONTAINERS}: "{{{container}: {{run: 30s}}}}"'
             )
+
+
+def unbound_pods(cluster: AssembledCluster) -> Iterator[str]:
+    """Warn of the fields of pods that no kubelet has seen."""
+    has_disk = any(EPHEMERAL_STORAGE in allocatable_amounts(node.status) for node in cluster.objects(Node).values())
+    for pod in cluster.pods().values():
+        if not pod.spec.node_name:
+            yield from ignored_fields(pod.spec, labels=pod.metadata.labels)
+            if not has_disk and pod_requests(pod.spec).get(EPHEMERAL_STORAGE):
+                yield (
+                    "pods with an ephemeral-storage request or limit stay Pending, as no node has that resource: give "
+                    "a node 'resources: {ephemeral-storage: 100Gi}'"
+                )
+
+
+def missing_configuration(applied: list[KubeObject]) -> Iterator[str]:
+    """Warn of required ConfigMaps and Secrets that the scenario lacks."""
+    known = {(obj.KIND, obj.namespace or "default", obj.name) for obj in applied}
+    for obj in applied:
+        for kind, name in dict.fromkeys(_references(obj.to_dict().get("spec"))):
+            if (kind, obj.namespace or "default", name) not in known and name != "kube-root-ca.crt":
+                yield f"{obj.KIND} {obj.name}: {kind} {name} is missing: a real kubelet would wait for it"
+
+
+def _references(value: Any) -> Iterator[tuple[str, str]]:
+    """Yield the kind and name of each ConfigMap and Secret that a part of a spec requires."""
+    for key, part in (
+        value.items() if isinstance(value, Mapping) else enumerate(value if isinstance(value, list) else ())
+    ):
+        if key not in _REFERENCES or not isinstance(part, Mapping):
+            yield from _references(part)
+        elif not part.get("optional") and (name := part.get("name") or part.get("secretName")):
+            yield _REFERENCES[str(key)], str(name)
 
 
 def unavailable_metrics(applied: Iterable[KubeObject]) -> Iterator[str]:

@@ -69,7 +69,8 @@ class Cluster(AssembledCluster):
         chosen = ClusterOptions.model_validate(options or {}).located(Path())
         chosen = chosen.model_copy(update={"proxy": chosen.proxy.model_copy(update={"enabled": True})})
         configuration = _configuration(profile, plugins, chosen.kubernetes)
-        source = Source(_read([make_node(f"n{i}") for i in range(nodes)] if isinstance(nodes, int) else nodes))
+        initial = [make_node(f"n{i}") for i in range(nodes)] if isinstance(nodes, int) else nodes
+        source = Source(_read(initial, chosen))
         super().__init__(Setup(chosen, configuration, seed, nodes=source.nodes))
         self.decisions: list[Decision] = []
         for scheduler in self.schedulers:
@@ -81,13 +82,15 @@ class Cluster(AssembledCluster):
     def apply(self, manifests: Manifests) -> None:
         """Create objects, or replace all but the status of existing ones.
 
+        HorizontalPodAutoscalers, quotas and ConfigMaps need the option ``{"apiserver": {"admission": "strict"}}``.
+
         Args:
             manifests: YAML text, a file, a folder, an object or several.
 
         Raises:
             InputError: The api-server rejects an object.
         """
-        self.store(_read(manifests))
+        self.store(_read(manifests, self.config))
 
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
         """Advance virtual time until a condition holds at the end of an instant.
@@ -143,9 +146,14 @@ class Cluster(AssembledCluster):
         return "\n".join(lines if len(lines) > 1 else [*lines, "  there are no pods"])
 
 
-def _read(manifests: Manifests) -> tuple[KubeObject, ...]:
+def _read(manifests: Manifests, options: ClusterOptions) -> tuple[KubeObject, ...]:
     if isinstance(manifests, str | os.PathLike):
-        return tuple(map(registered, read_manifests(manifests)))
+        also: list[type[KubeObject]] = []
+        if options.apiserver.admission == "strict":
+            from ksched.objects.unsimulated import UNSIMULATED  # importing it declares the kinds
+
+            also = [kind.model for kind in UNSIMULATED]
+        return tuple(map(registered, read_manifests(manifests, also=also)))
     return (manifests,) if isinstance(manifests, KubeObject) else tuple(manifests)
 
 

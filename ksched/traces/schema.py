@@ -385,6 +385,8 @@ PROPOSED_NODES = "nodes: none given, proposed"
 
 WARNING = "warning: "
 """The start of an entry in ``Manifest.notes`` that reports a likely error."""
+POD_FIELD_WARNING = f"{WARNING}in imported pods, "
+"""The prefix of notes that every run repeats."""
 
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 

@@ -83,7 +83,7 @@ class ControllerManager:
         api: ApiServer,
         config: ControllersConfig,
         *,
-        usage: UsageSource = lambda pod: {},
+        usage: UsageSource = lambda pod, loads: {},
         endpoints: bool = False,
     ) -> None:
         """Start the controllers. ``usage`` feeds autoscalers; ``endpoints`` enables EndpointSlices."""

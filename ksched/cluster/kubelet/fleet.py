@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from itertools import product
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
@@ -11,6 +11,7 @@ from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
 from ksched.cluster.kubelet.execution.processes import Processes
+from ksched.cluster.kubelet.execution.throttling import cpu_usage
 from ksched.cluster.kubelet.kubelet import Kubelet, Listeners
 from ksched.cluster.kubelet.node.status import Heartbeats, is_given_up, report_ready
 from ksched.cluster.kubelet.pods.worker import StartUp
@@ -19,6 +20,7 @@ from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.kubelet.runtime.registry import Registry
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
+from ksched.objects.resources import CPU, MEMORY
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 
@@ -85,11 +87,24 @@ class Kubelets:
     def __getitem__(self, node_name: str) -> Kubelet:
         return self.by_node[node_name]
 
-    def usage(self, pod: Pod) -> dict[str, dict[str, int]]:
-        """Return a pod's measured usage in milli-units, by container and resource."""
+    def usage(self, pod: Pod, loads: Mapping[str, Mapping[str, int]] | None = None) -> dict[str, dict[str, int]]:
+        """Return a pod's measured usage in milli-units, by container and resource.
+
+        ``loads`` replaces the CPU demands of some pods, by UID and container.
+        """
         kubelet = self.by_node.get(pod.spec.node_name or "")
         measured = {} if kubelet is None else kubelet.used(pod)
-        return {name: {"cpu": used.cpu, "memory": 1000 * used.memory} for name, used in measured.items()}
+        demands = {}
+        for one in (pod,) if kubelet is None else (*kubelet.pods, pod):
+            own = {} if kubelet is None else {name: used.cpu for name, used in kubelet.used(one).items()}
+            uid = one.metadata.uid or ""
+            if demand := (loads or {}).get(uid, own):
+                demands[uid] = one.spec, demand
+        capacity = None if kubelet is None else kubelet.capacity.allocatable.get(CPU)
+        return {
+            name: {CPU: cpu} | ({MEMORY: 1000 * measured[name].memory} if name in measured else {})
+            for name, cpu in cpu_usage(demands, capacity).get(pod.metadata.uid or "", {}).items()
+        }
 
     def fail(self, node_name: str) -> None:
         """Crash the machine and its containers. The node controller has to detect the failure."""

@@ -9,13 +9,12 @@ from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.context import deferred_while_stalled
-from ksched.cluster.kubelet.execution.behavior import Used
+from ksched.cluster.kubelet.execution.behavior import Used, unknown_containers
 from ksched.cluster.kubelet.node.admission import Capacity, Needs, Refusal, needs_of
 from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target
 from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.preemption import is_critical, victims
 from ksched.cluster.kubelet.node.status import NodeStatusManager
-from ksched.cluster.kubelet.pods.ignored import ignored_fields
 from ksched.cluster.kubelet.pods.static_pods import StaticPods
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
@@ -24,6 +23,7 @@ from ksched.cluster.kubelet.runtime.runc import KILLED
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod, PodSpec
+from ksched.objects.ignored import ignored_fields
 from ksched.objects.wellknown import FINISHED, MIRROR_POD, RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 
@@ -177,7 +177,7 @@ class Kubelet:
             worker.is_refused = worker.is_terminating = worker.is_over = True
             self.statuses.report(worker)
             return
-        for warning in ignored_fields(pod.spec, self.capacity.node):
+        for warning in (*ignored_fields(pod.spec, self.capacity.node, pod.metadata.labels), *unknown_containers(pod)):
             self._warnings[warning] = None
         worker.needs = needs
         self.capacity.take(needs)

@@ -15,6 +15,7 @@ from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.gpu import GPU_RESOURCES, gpu_request, node_devices
+from ksched.objects.ignored import ignored_fields
 from ksched.objects.kueue_labels import (
     MANAGED,
     POD_GROUP_NAME,
@@ -29,7 +30,7 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.placement import required_affinity, valid_node_name
-from ksched.traces.schema import EXTENDED, LABELS, NODE_EVENTS, TAINTS, TEMPLATES, NodeEventKind
+from ksched.traces.schema import EXTENDED, LABELS, NODE_EVENTS, POD_FIELD_WARNING, TAINTS, TEMPLATES, NodeEventKind
 from ksched.traces.trace import Trace
 
 PODS = "pods"
@@ -108,6 +109,7 @@ class PodTable:
         self._keep_selectors = keep_selectors
         self.rows: list[dict[str, Any]] = []
         self.changes: Counter[str] = Counter()
+        self._warnings: dict[str, None] = {}
         self._templates: dict[str, int] = {}
         self._extended: list[list[dict[str, Any]] | None] = []
         self._refs: list[int | None] = []
@@ -124,6 +126,7 @@ class PodTable:
         return self.rows[-1]
 
     def _read(self, spec: PodSpec) -> tuple[dict[str, Any], list[dict[str, Any]] | None, int | None]:
+        self._warnings |= dict.fromkeys(_lost_fields(spec))
         asked = pod_requests(spec)
         gpu = gpu_request(spec)
         row: dict[str, Any] = {
@@ -194,7 +197,17 @@ class PodTable:
             )
         if node_events:
             tables["node_events"] = _event_table(node_events, trace)
-        return Trace.from_tables(trace.manifest, tables, trace.where)
+        notes = (*trace.manifest.notes, *(POD_FIELD_WARNING + text for text in self._warnings))
+        return Trace.from_tables(trace.manifest.model_copy(update={"notes": notes}), tables, trace.where)
+
+
+def _lost_fields(spec: PodSpec) -> Iterator[str]:
+    """Yield a warning for each field that a real kubelet acts on and a replay does not."""
+    if spec.active_deadline_seconds is not None:
+        yield "activeDeadlineSeconds is not imported and stops no pod"
+    if spec.resources is not None and spec.resources.limits:
+        yield "pod-level limits are not imported"
+    yield from ignored_fields(spec.replaced(resources=None) if spec.resources else spec)
 
 
 def _others(amounts: Mapping[str, int]) -> list[dict[str, Any]] | None:

@@ -11,6 +11,7 @@ from ksched.objects.apis.autoscaling import ScalingBehavior, ScalingPolicy, Scal
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import CPU
 from ksched.sim.kernel import MINUTE, SECOND
 
 TOLERANCE = 0.1
@@ -178,8 +179,11 @@ def _with_defaults(rules: ScalingRules | None, defaults: ScalingRules) -> Scalin
 
 LOAD = "ksched.dev/load-"
 """Annotation prefix, followed by a resource name. The ready pods of a workload share its load evenly."""
-UsageSource = Callable[[Pod], Mapping[str, Mapping[str, int]]]
-"""Returns the kubelet's measurements for a pod in milli-units, by container and resource."""
+UsageSource = Callable[[Pod, Mapping[str, Mapping[str, int]]], Mapping[str, Mapping[str, int]]]
+"""Returns the kubelet's measurements for a pod in milli-units, by container and resource.
+
+The second argument replaces the CPU demands of some pods, by UID and container.
+"""
 
 
 def usage_of(
@@ -201,10 +205,17 @@ def usage_of(
         return {
             pod.metadata.uid or "": measured
             for pod in (*ready.values(), *unready)
-            if (measured := {name: used[resource] for name, used in source(pod).items() if resource in used})
+            if (measured := {name: used[resource] for name, used in source(pod, {}).items() if resource in used})
         } or None
     idle = {pod.metadata.uid or "": _split(0, pod) for pod in unready}
-    return idle | {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
+    loads = {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
+    if resource == CPU:  # limits and the node's capacity throttle it
+        loads |= {
+            uid: {name: used[CPU] for name, used in throttled.items()}
+            for uid, pod in ready.items()
+            if (throttled := source(pod, loads))
+        }
+    return idle | loads
 
 
 def _split(total: int, pod: Pod) -> dict[str, int]:

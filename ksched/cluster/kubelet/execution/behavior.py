@@ -8,7 +8,8 @@ Without it a container runs until it is stopped, an init container exits immedia
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Annotated, Any, Final, Literal, NamedTuple, Protocol
 
@@ -135,6 +136,15 @@ def behavior_of(pod: Pod, container: Container) -> Behavior | None:
     """Return the container's annotated behavior, if any. Raise InputError if the annotation is invalid."""
     text = pod.metadata.annotations.get(CONTAINERS)
     return _read(text).get(container.name or "") if text else None
+
+
+def unknown_containers(pod: Pod) -> Iterator[str]:
+    """Yield a warning for each name in the annotation that no container of the pod has."""
+    if text := pod.metadata.annotations.get(CONTAINERS):
+        names = [one.name or "" for one in (*pod.spec.init_containers, *pod.spec.containers)]
+        with suppress(InputError):  # the pod's status reports an invalid annotation
+            for name in (name for name in _read(text) if name not in names):
+                yield f"{CONTAINERS}: {name!r} is ignored, as it names no container: write one of {', '.join(names)}"
 
 
 @lru_cache(1024)

@@ -6,7 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from ksched.cluster.kubelet.execution.behavior import Used, behavior_of
+from ksched.cluster.kubelet.execution.behavior import Behavior, Used, behavior_of
+from ksched.cluster.kubelet.execution.throttling import limited
 from ksched.cluster.kubelet.runtime.cri import CREATED, EXITED, RUNNING, START_ERROR, RuntimeContainer
 from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.priorities import END
@@ -122,6 +123,8 @@ class Runc:
             return
         if change is not None:
             container.change = self._kernel.call_later(change - since, self._use, container, priority=END)
+        if isinstance(container.use, Behavior):  # a declared demand, unlike the usage that a trace recorded
+            now = now._replace(cpu=limited(now.cpu, container.spec.resources))
         self._now_uses(container, now)
 
     def _now_uses(self, container: RuntimeContainer, now: Used) -> None:

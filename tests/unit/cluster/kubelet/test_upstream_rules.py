@@ -11,6 +11,7 @@ from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched.traces import load_trace, write_trace
 from ksched.traces.build import table_of
+from ksched.traces.formats import kubectl
 from ksched.traces.schema import TABLES
 from ksched.traces.trace import Trace
 from tests.unit.cluster.kubelet.node.test_limits_and_preemption import BEHAVIOR, container, critical, states
@@ -143,12 +144,39 @@ RULE = {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "value
         ({"os": {"name": "windows"}}, "spec.os"),
         ({"securityContext": {"sysctls": [{"name": "net.core.somaxconn", "value": "1"}]}}, "sysctls"),
         ({"resources": {"limits": {"memory": "1Gi"}}, "containers": [container("a"), container("b")]}, "their sum"),
+        ({"securityContext": {"appArmorProfile": {"type": "Localhost", "localhostProfile": "x"}}}, "appArmor"),
+        ({"securityContext": {"runAsNonRoot": True, "runAsUser": 0}}, "runAsNonRoot"),
+        ({"volumes": [{"name": "v", "secret": {"secretName": "s"}}]}, "Secret s is missing"),
+        ({"containers": [container() | {"envFrom": [{"configMapRef": {"name": "m"}}]}]}, "ConfigMap m is missing"),
+        ({"containers": [container() | {"resources": {"limits": {"ephemeral-storage": "1Gi"}}}]}, "stay Pending"),
+        ({"containers": [container() | {"restartPolicy": "Never", "restartPolicyRules": [RULE]}]}, "RestartAll"),
     ],
 )
 def test_a_scenario_warns_of_an_ignored_field(tmp_path, spec, warning):
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [container()], **spec}}
     with pytest.warns(ManifestWarning, match=warning):
         played(tmp_path, {"for": "5s"}, pod)
+
+
+def test_the_os_label_and_a_misspelt_container_get_warnings():
+    cluster = Cluster([make_node("n")])
+    cluster.apply(make_pod("p", labels={"kubernetes.io/os": "windows"}, annotations={BEHAVIOR: "{zz: {run: 5s}}"}))
+    states(cluster)
+    label, name = cluster.kubelets.warnings
+    assert "pod label kubernetes.io/os" in label
+    assert "'zz' is ignored" in name
+
+
+def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
+    spec = {"containers": [container()], "activeDeadlineSeconds": 5, "resources": {"limits": {"cpu": 1}}, **SIZE_LIMIT}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
+    (tmp_path / "cluster.json").write_text(json.dumps([make_node("n").to_dict(), pod]))
+    trace = kubectl._read(tmp_path, "cluster")
+    write_trace(trace, tmp_path / "trace")
+    warnings = run_one(tmp_path, {"mode": "snapshot"}).warnings
+    for field in ("activeDeadlineSeconds", "pod-level limits", "sizeLimit"):
+        assert any(field in note for note in trace.manifest.notes)
+        assert any(field in warning for warning in warnings)
 
 
 def test_a_run_warns_once_of_an_ignored_field(tmp_path):

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pytest
+import yaml
 
 from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for
 from ksched.objects import ManifestWarning
 from ksched.objects.apis.autoscaling import ScalingBehavior
 from ksched.sim import SECOND
+from ksched.testing import Cluster, make_node, make_pod
 from tests.unit.features.autoscaling.scenarios import played
 
 
@@ -145,3 +147,45 @@ def test_crashing_pods_count_as_fully_used_when_scaling_down(tmp_path):
     scaler = autoscaler("web", behavior={"scaleDown": {"stabilizationWindowSeconds": 0}})
     record = played(tmp_path, {"for": "20s"}, web, crashing, scaler)
     assert sum(pod.ended_ns is None for pod in record.pods.values()) == 4
+
+
+@pytest.mark.parametrize(("usage", "load"), [("{c: {cpu: 3}}", None), ("{}", "12")])
+@pytest.mark.parametrize("level", ["container", "pod"])
+def test_a_cpu_limit_caps_usage(tmp_path, usage, load, level):
+    resources = {"resources": {"requests": {"cpu": "100m"}, "limits": {"cpu": "100m"}}}
+    spec = resources if level == "pod" else {"containers": [container("c", **resources)]}
+    target = metric()
+    target["resource"]["target"]["averageUtilization"] = 80
+    assert replicas(tmp_path, usage, target, load=load, **spec) == 5
+
+
+def test_pods_share_a_full_node_by_their_requests():
+    cluster = Cluster([make_node("n", cpu=4)])
+    for name, request, demand in [("a", 1, "30"), ("b", 2, "30"), ("c", 1, "100m")]:
+        containers = [container("c", resources={"requests": {"cpu": request}})]
+        behavior = {"ksched.dev/containers": f"{{c: {{cpu: {demand}}}}}"}
+        cluster.apply(make_pod(name, containers=containers, annotations=behavior))
+    cluster.run(5 * SECOND)
+    assert [cluster.kubelets.usage(pod)["c"]["cpu"] for pod in cluster.pods().values()] == [1300, 2600, 100]
+
+
+def test_a_strict_test_cluster_runs_an_autoscaler_of_v1():
+    scaler = autoscaler("web", targetCPUUtilizationPercentage=50) | {"apiVersion": "autoscaling/v1"}
+    del scaler["spec"]["metrics"]
+    cluster = Cluster(options={"apiserver": {"admission": "strict"}})
+    cluster.apply(yaml.safe_dump_all([deployment("web", {"app": "web"}, "{c: {cpu: 100m}}"), scaler]))
+    cluster.run(20 * SECOND)
+    assert len(cluster.pods()) == 4
+
+
+@pytest.mark.parametrize(("first", "second", "expected"), [(None, None, 3), (2, None, 1), (None, 2, 2)])
+def test_applying_again_keeps_replicas_that_no_manifest_sets(tmp_path, first, second, expected):
+    def web(count):
+        manifest = deployment("web", {"app": "web"}, "{c: {cpu: 50m}}")
+        del manifest["spec"]["replicas"]
+        manifest["spec"] |= {"replicas": count} if count else {}
+        return manifest
+
+    steps = web(first), autoscaler("web", minReplicas=3), {"at": "20s"}, web(second)
+    record = played(tmp_path, {"for": "25s"}, *steps)
+    assert sum(pod.ended_ns is None for pod in record.pods.values()) == expected
