@@ -70,7 +70,7 @@ class Cluster(AssembledCluster):
         chosen = chosen.model_copy(update={"proxy": chosen.proxy.model_copy(update={"enabled": True})})
         configuration = _configuration(profile, plugins, chosen.kubernetes)
         initial = [make_node(f"n{i}") for i in range(nodes)] if isinstance(nodes, int) else nodes
-        source = Source(_read(initial, chosen))
+        source = Source(_read(initial, chosen.apiserver.admission))
         super().__init__(Setup(chosen, configuration, seed, nodes=source.nodes))
         self.decisions: list[Decision] = []
         for scheduler in self.schedulers:
@@ -90,7 +90,7 @@ class Cluster(AssembledCluster):
         Raises:
             InputError: The api-server rejects an object.
         """
-        self.store(_read(manifests, self.config))
+        self.store(_read(manifests, self.config.apiserver.admission))
 
     def until(self, condition: str | Callable[[Cluster], Any], within: str = "1h") -> Any:
         """Advance virtual time until a condition holds at the end of an instant.
@@ -146,10 +146,10 @@ class Cluster(AssembledCluster):
         return "\n".join(lines if len(lines) > 1 else [*lines, "  there are no pods"])
 
 
-def _read(manifests: Manifests, options: ClusterOptions) -> tuple[KubeObject, ...]:
+def _read(manifests: Manifests, admission: str) -> tuple[KubeObject, ...]:
     if isinstance(manifests, str | os.PathLike):
         also: list[type[KubeObject]] = []
-        if options.apiserver.admission == "strict":
+        if admission == "strict":
             from ksched.objects.unsimulated import UNSIMULATED  # importing it declares the kinds
 
             also = [kind.model for kind in UNSIMULATED]
