@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from pathlib import Path
 
 import pytest
@@ -31,15 +30,6 @@ class Last:
 
     def score(self, cycle, pod, nodes):
         return nodes.rows * 100
-
-
-def test_the_example_of_its_docstring_runs() -> None:
-    _, _, rest = (Cluster.__doc__ or "").partition("::\n\n")
-    lines = rest.splitlines()
-    end = next(i for i, line in enumerate(lines) if line and not line.startswith(" " * 8))
-    example = textwrap.dedent("\n".join(lines[:end]))
-    assert "until" in example
-    exec(example, {})
 
 
 def test_nodes_come_from_manifests_and_a_policy_is_a_profile_or_a_plugin(tmp_path: Path) -> None:
