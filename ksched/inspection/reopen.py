@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -29,7 +29,7 @@ class RecordedRun:
     directory: ResultDirectory
     run_id: str
     axes: Mapping[str, str]
-    recalled: pa.Table | None = None
+    recalled: pa.Table | None = field(default=None, repr=False)
     """Replaces the empty table ``decisions``; see :mod:`ksched.inspection.recall`."""
 
     @property

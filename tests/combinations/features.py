@@ -896,7 +896,7 @@ def history(s, rng):
 
 @feature(0.06, needs="direct")
 def untimed(s, rng):
-    timed = ("checkpoints", "gang_scheduling", "kueue", "job_overheads", "domain_counts")
+    timed = ("checkpoints", "gang_scheduling", "kueue", "job_overheads", "domain_counts", "window")
     if "estimates" not in s.replay and not s.has(*timed):
         inflate = {"mode": "inflate", "resource": "cpu", "ratio": 2, "batch": rng.choice([1, 4])}
         s.replay = rng.choice([inflate, {"mode": "snapshot"}])

@@ -10,6 +10,7 @@ from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.framework import Code, Status
 from ksched.framework.kubernetes.version import Features
+from ksched.framework.protocols import has_method, is_shipped
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
@@ -25,6 +26,12 @@ class BindingCycles:
         self._scheduler = scheduler
         self._kernel = kernel
         self._features = features
+        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
+        self._sees_deleted_pods = any(
+            not is_shipped(plugin) and (has_method(plugin, "pod_gone") or has_method(plugin, "pod_ended"))
+            for plugin in plugins
+        )
+        """Whether a user's plugin may read the status of a pod that is deleted before its binding."""
         self._due: list[Attempt] = []
         self._decided: list[tuple[PodView, str, Mapping[str, str]]] = []
 
@@ -80,7 +87,8 @@ class BindingCycles:
     def announce(self, attempt: Attempt) -> None:
         """Publish the reserved node as the pod's nominated node while binding is pending, if anything can read it."""
         cluster = self._scheduler.cluster
-        if cluster.stores_conditions and self._features.nominated_node_name_for_expectation and not attempt.announced:
+        is_readable = cluster.stores_conditions or self._sees_deleted_pods
+        if is_readable and self._features.nominated_node_name_for_expectation and not attempt.announced:
             attempt.announced = True
             cluster.nominate(attempt.pod, attempt.node)
 

@@ -187,7 +187,7 @@ class CachedColumn(Watermark):
         if reads & ELSEWHERE:
             raise PluginError(
                 f"plugin {self.plugin.name} is node_local but reads what other nodes hold",
-                hint="topology domains span nodes; drop node_local = True to disable caching",
+                hint="topology domains, name ranks and nodes.pods() are not cached by node; remove node_local = True",
             )
         self.reads |= reads
         self.groups |= reads & ALL_GROUPS
