@@ -60,6 +60,11 @@ REGRESSIONS = {
         1905,
         "direct crowd gangs services priorities urgent_jobs short_times required_rack batches checkpoints backlog",
     ),
+    "one cycle at a time follows a first attempt that preempts": (2, "direct gangs priorities"),
+    "a plugin sees the nomination of a held pod that is deleted": (
+        3098,
+        "direct gangs urgent_jobs bare_pods coscheduling coscheduling_options job_overheads witness",
+    ),
     "a reboot clears memory pressure": (
         1158,
         "replicas gangs gpu_sharing priorities coscheduling sjf packing reclaim etcd_latency memory_pressure "

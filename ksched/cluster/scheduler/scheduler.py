@@ -199,6 +199,7 @@ class Scheduler:
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")
         self._busy = False
         self._wakeup: Timer | None = None
+        self._next_begin: Timer | None = None
         self.bindings = BindingCycles(self, kernel, features)
         self._held = HeldPods(kernel, self.bindings.add, self._refused)
         self.on_release = self._held.on_release
@@ -298,7 +299,7 @@ class Scheduler:
         if self.queue.has_active:
             if not self._busy:
                 self._busy = True
-                kernel.call_at(kernel.now, self._begin_cycle, priority=SCHEDULE)
+                self._next_begin = kernel.call_at(kernel.now, self._begin_cycle, priority=SCHEDULE)
             return
         if self.jobs is not None and not self._busy:
             self.jobs.resume()
@@ -393,6 +394,8 @@ class Scheduler:
     def fail_first(self, considered: Considered, status: Status | None) -> None:
         """Conclude such an attempt, in which the pod found no node or Reserve returned ``status``."""
         framework, cycle, decision = considered
+        if self._next_begin is not None:
+            self._next_begin.cancel()  # pods were enqueued during this attempt, and their turn comes when it is over
         queued, self._busy = self.queue.begin_first(decision.pod, self._kernel.now), True
         if status is None:
             self._decide(queued, considered)
