@@ -123,7 +123,7 @@ def test_a_word_that_is_no_folder_is_the_name_of_a_trace(folder, trace):
 
 @pytest.mark.slow
 def test_a_wrong_path_to_a_trace_that_has_a_name_says_so(folder):
-    with pytest.raises(InputError, match=pattern("folder", "name: quickstart")):
+    with pytest.raises(InputError, match=pattern("directory", "name: quickstart")):
         plan(folder, trace={"path": "../traces/quickstart"})
 
 

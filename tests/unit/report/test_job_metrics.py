@@ -166,7 +166,8 @@ def test_tuning_rejects_values_that_refuse_work(tmp_path):
     path = write_experiment(tmp_path, ONE_HUGE_JOB, policies, tune=tune, baseline={"policy": "default"})
     tuned = ksched.tune(path, tmp_path / "out", jobs=1)
     assert tuned.best == ({"m": 0},)
-    assert tuned.trials.loc[0, ["pending_mean", "less_work"]].tolist() == [-980, True]
+    # The baseline's pods wait 0, 990 and 970 s, and those that the trial serves do not wait.
+    assert tuned.trials.loc[0, ["pending_mean", "less_work"]].tolist() == [pytest.approx(-1960 / 3), True]
     with pytest.raises(InputError, match="1 of 1"):
         ksched.tune(path, tmp_path / "out", jobs=1, trials=1)
 
