@@ -37,19 +37,19 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
-    told = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
-    told += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(POD_FIELD_WARNING)]
+    reported = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
+    reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(POD_FIELD_WARNING)]
     if not there_at_start(trace).any():
         text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []
         if joining:
             text += f"; the first joins {joining[0].time_ns / 1e9:,.0f} s later"
-        told.append(text)
+        reported.append(text)
     if mode == "timestamp":
-        told += [text for _, text in dependency_faults(trace).values()]
+        reported += [text for _, text in dependency_faults(trace).values()]
         count = int(cut_off(trace)[0].sum())
         if count:
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"
-            told.append(f"{text}: they run until the trace ends, and count as censored")
+            reported.append(f"{text}: they run until the trace ends, and count as censored")
     listed = ", ".join(f"{name}: {nouns.count(count, 'row', ',')}" for name, count in left_out(trace, mode).items())
-    return [*told, *([f"the replay ignores {listed}"] if listed else [])]
+    return [*reported, *([f"the replay ignores {listed}"] if listed else [])]

@@ -201,13 +201,11 @@ class JobLevel:
 
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
-        self._needs_plan = self._needs_step = True
-        self._promise = None
-        self.reports.version += 1
-        if not self._is_scheduled:
-            self.resume()
+        self._needs_plan, self._promise = True, None
+        self._check_capacity()
 
     def _check_capacity(self) -> None:
+        """Ask for a step at this instant, which makes a plan if one is needed or a job may start."""
         self._needs_check = self._needs_step = True
         self.reports.version += 1
         if not self._is_scheduled:
@@ -480,8 +478,7 @@ class JobLevel:
         job.start = None
         self.planner.starting.pop(job, None)
         self._store.dirty[job] = None
-        if job.workers:
-            self._delete_workers(job, lambda uid: uid not in job.nodes)
+        self._delete_workers(job, lambda uid: uid not in job.nodes)
 
     def _fits(self, job: Job, free: Int64Array) -> bool:
         shapes = job.shapes_at(max(job.min_size, len(job.nodes) + 1))[len(job.nodes) :]
