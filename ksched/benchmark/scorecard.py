@@ -128,6 +128,12 @@ class Scorecard:
         directory: The folder that has each scenario's result directory.
         missing: The scenarios that were skipped for lack of their data.
         suite: The suite, with its ``version`` and ``stage``.
+
+    Examples:
+        >>> from ksched.benchmark import run_benchmark
+        >>> card = run_benchmark("BestFit", stage="quick", scenarios=["gangs"], jobs=1, progress=False)
+        >>> card.frame.loc[0, ["scenario", "baseline"]].tolist()
+        ['gangs', 'default']
     """
 
     name: str

@@ -29,7 +29,12 @@ class PluginContractError(InputError):
 
 @dataclass(frozen=True)
 class PluginCheck:
-    """One clause of the contract for one plugin; calling it raises PluginContractError if the clause is violated."""
+    """One clause of the contract for one plugin; calling it raises PluginContractError if the clause is violated.
+
+    Examples:
+        >>> [check.name for check in ksched.testing.plugin_checks("FreeMemory") if check.violation()]
+        []
+    """
 
     subject: Subject
     clause: Clause

@@ -81,6 +81,21 @@ class Cycle:
     ``state`` is the cycle state: plugins store PreFilter and PreScore results there (use the plugin's name in the key).
     ``now`` is simulated time in ns. ``devices`` is set by Reserve to the GPU devices taken on the chosen node,
     ``claimed_devices`` to those that a claim allocated, which are taken in addition.
+
+    Examples:
+        >>> class Smallest:
+        ...     name = "Smallest"
+        ...
+        ...     def pre_filter(self, cycle, pod):
+        ...         cycle.state[self.name] = cycle.cluster.allocatable("cpu").min()
+        ...
+        ...     def filter(self, cycle, pod, nodes):
+        ...         return nodes.allocatable("cpu") == cycle.state[self.name]
+        >>> from ksched.testing import Cluster, make_node, make_pod
+        >>> cluster = Cluster([make_node("large", cpu=8), make_node("small", cpu=2)], plugins=[Smallest])
+        >>> cluster.apply(make_pod("web", cpu=1))
+        >>> cluster.until("web is Running").spec.node_name
+        'small'
     """
 
     __slots__ = (
@@ -175,7 +190,11 @@ class Cycle:
         return NodeView(self._table)
 
     def node(self, name: str) -> NodeView:
-        """Return the one row of node ``name``."""
+        """Return a view of the one row of node ``name``.
+
+        Raises:
+            KeyError: There is no such node.
+        """
         return NodeView(self._table, self._table.row(name))
 
     @property
@@ -212,7 +231,11 @@ class Cycle:
         self.retry_at = at if self.retry_at is None else min(self.retry_at, at)
 
     def free_devices(self, node_name: str) -> list[int]:
-        """Return the free milli of each GPU of a node, like ``node(name).devices.free``; intended for Reserve."""
+        """Return the free milli of each GPU of a node, like ``node(name).devices.free``; intended for Reserve.
+
+        Raises:
+            KeyError: There is no such node.
+        """
         return self._table.devices.free_on(self._table.index[node_name])
 
     def _key(self, *counter: int) -> int:
@@ -225,7 +248,14 @@ class Cycle:
     @overload
     def random(self, counter: randomness.Counters) -> randomness.Draws: ...
     def random(self, counter: int | randomness.Counters = 0) -> int | randomness.Draws:
-        """Return 64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``."""
+        """Return 64-bit draws keyed by (seed, plugin, workload, index, incarnation, attempt) and ``counter``.
+
+        Args:
+            counter: An integer or an array of integers. Within one attempt, equal counters give equal draws.
+
+        Returns:
+            An integer in [0, 2**64), or a uint64 for each entry of an array.
+        """
         return self._key(counter) if isinstance(counter, int) else randomness.draw(self._key(), counter)
 
     def tie_break(self) -> int:

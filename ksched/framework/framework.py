@@ -64,6 +64,13 @@ class Framework(BindingCycle):
 
     ``seed`` keys every draw. ``tie_break`` selects among equally scored nodes. ``plugins`` are instances by name;
     without them new ones are created. ``algorithm`` affects speed only, not decisions. One framework serves one run.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_pod, make_table
+        >>> table = make_table([make_node("small", cpu=2), make_node("large", cpu=8)])
+        >>> framework = ksched.Framework(ksched.load_configuration({}).profiles[0], table)
+        >>> framework.schedule(ksched.tables.PodView(make_pod(cpu=4))).node
+        'large'
     """
 
     def __init__(
@@ -147,13 +154,32 @@ class Framework(BindingCycle):
     # -- scheduling cycle -----------------------------------------------------------------------------------
 
     def new_cycle(self, pod: PodView, *, now: int = 0, attempt: int = 1, incarnation: int = 0) -> Cycle:
-        """Create the cycle handed to plugins for one attempt to place ``pod``."""
+        """Create the cycle handed to plugins for one attempt to place a pod.
+
+        Args:
+            pod: The pod.
+            now: Simulated time in ns.
+            attempt: The number of this attempt, from 1. It keys the random draws.
+            incarnation: The number of earlier pods that this one replaces. It keys them too.
+        """
         if self.table.served is not None:
             self.table.served.refresh()
         return Cycle(self.table, pod, now, self.seed, attempt, incarnation, self.objects, self.pods)
 
     def schedule(self, pod: PodView, cycle: Cycle | None = None, *, top: int = 0) -> Decision:
-        """Select a node for ``pod`` and record the ``top`` best candidates."""
+        """Select a node for a pod. The table does not change: ``table.add_pod`` puts the pod there.
+
+        Args:
+            pod: The pod.
+            cycle: One from :meth:`new_cycle`, to set the time or to call :meth:`post_filter` afterwards.
+            top: The number of best nodes to record with their scores.
+
+        Returns:
+            The decision, with the chosen ``node`` or the reasons why there is none.
+
+        Raises:
+            PluginError: A plugin raised an exception or returned an invalid result.
+        """
         if not ignoring_division_by_zero.entered:
             with ignoring_division_by_zero:
                 return self.schedule(pod, cycle, top=top)

@@ -53,6 +53,15 @@ class Reject:
     """Rows rejected for one reason. ``resolvable=False``: evicting pods from the node would not help.
 
     ``error=True``: the pod or its objects are invalid. Evaluating such a node ends the attempt.
+
+    Examples:
+        >>> class NeedsSsd:
+        ...     name = "NeedsSsd"
+        ...
+        ...     def filter(self, cycle, pod, nodes):
+        ...         return [ksched.framework.Reject(nodes.label("disk") != "ssd", "no SSD", resolvable=False)]
+        >>> ksched.testing.ask(NeedsSsd(), ksched.testing.make_pod(), [ksched.testing.make_node("a")]).filter
+        {'a': ('UnschedulableAndUnresolvable', ('no SSD',))}
     """
 
     mask: BoolArray
@@ -302,6 +311,10 @@ class PreemptionHelper(Protocol):
     def dry_run(self, rows: IntArray, order: EvictionOrder) -> Trials:
         """Simulate evicting the pods in ``order`` from ``rows``, then reprieve each victim that the pod still fits
         with.
+
+        Args:
+            rows: The nodes to try, from :attr:`rows`.
+            order: The possible victims on each of these rows, the most important first.
         """
 
     def choose(self, rows: IntArray) -> int:
@@ -394,7 +407,8 @@ class PreBindPlugin(Protocol):
 class Handle(Protocol):
     """Cluster access for Bind plugins, provided by the scheduler."""
 
-    def bind(self, pod: PodView, node_name: str) -> None: ...
+    def bind(self, pod: PodView, node_name: str) -> None:
+        """Ask the api-server to bind the pod to the node. If it refuses, the pod is unreserved and retried."""
 
 
 @runtime_checkable

@@ -68,7 +68,19 @@ class QueuedPods(PodColumns):
 
 
 class Batch(QueuedPods):
-    """The pods to plan for: the current pod, then those of ``cycle.queue`` that may be placed now."""
+    """The pods to plan for: the current pod, then those of ``cycle.queue`` that may be placed now.
+
+    Examples:
+        >>> class LastNode:
+        ...     name = "LastNode"
+        ...
+        ...     def place(self, cycle, pods, nodes):
+        ...         return np.where(pods.fits, np.arange(len(nodes)), -1).max(axis=1)
+        >>> cluster = ksched.testing.Cluster(nodes=3, plugins=[LastNode])
+        >>> cluster.apply(ksched.testing.make_pod("web", cpu=1))
+        >>> cluster.until("web is Running").spec.node_name
+        'n2'
+    """
 
     __slots__ = ("_fits", "_fitting")
 

@@ -23,7 +23,13 @@ class Code(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The result of an extension point, other than plain success (``None``)."""
+    """The result of an extension point, other than plain success (``None``).
+
+    Examples:
+        >>> status = ksched.Status.unschedulable("no licence is free", resolvable=False)
+        >>> status.code.value, status.reasons, status.rejected
+        ('UnschedulableAndUnresolvable', ('no licence is free',), True)
+    """
 
     code: Code
     reasons: tuple[str, ...] = ()
@@ -38,7 +44,12 @@ class Status:
 
     @classmethod
     def unschedulable(cls, *reasons: str, resolvable: bool = True) -> Status:
-        """Reject the pod; ``resolvable=False`` means that preemption would not help."""
+        """Reject the pod.
+
+        Args:
+            *reasons: Phrases for the pod's condition and for explanations, such as "no licence is free".
+            resolvable: Whether evicting other pods might help. If not, preemption is not tried.
+        """
         code = Code.UNSCHEDULABLE if resolvable else Code.UNSCHEDULABLE_AND_UNRESOLVABLE
         return cls(code, reasons)
 

@@ -43,7 +43,17 @@ _INTP = np.dtype(np.intp)
 
 
 class NodeView:
-    """Columns over ``rows`` of a table (all rows for None). ``len(view)`` is n in every accessor's docstring."""
+    """Columns over ``rows`` of a table (all rows for None). ``len(view)`` is n in every accessor's docstring.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_pod, make_table
+        >>> table = make_table([make_node("a", cpu=4), make_node("b", cpu=8)], [(make_pod(cpu=3), "a")])
+        >>> nodes = ksched.tables.NodeView(table)
+        >>> nodes.free("cpu").tolist()
+        [1000, 8000]
+        >>> nodes.names[nodes.free("cpu") >= 2000].tolist()
+        ['b']
+    """
 
     __slots__ = ("_rows", "_select", "_table", "everything", "n", "reads")
 
@@ -214,7 +224,7 @@ class NodeView:
         return served is not None and resource in served.classes
 
     def devices_serving(self, resource: str) -> Int64Array:
-        """Return the total and allocated numbers of devices that back a resource, int64[2, n]."""
+        """Return the total and allocated numbers of devices that back a :meth:`served` resource, int64[2, n]."""
         self.reads |= NODE | USAGE | SPECIFIC
         served = self._table.served
         assert served is not None, "ask served() first"
@@ -237,7 +247,11 @@ class NodeView:
         return free
 
     def nonzero_requested(self, resource: str) -> Int64Array:
-        """Return requested cpu or memory, counting 100m / 200 MiB for containers without requests, int64[n]."""
+        """Return requested cpu or memory, counting 100m / 200 MiB for containers without requests, int64[n].
+
+        Raises:
+            KeyError: ``resource`` is neither "cpu" nor "memory".
+        """
         self.reads |= USAGE | RESOURCES
         requested: Int64Array = self._table.nonzero[_NONZERO_ROW[resource]][self._select]
         return requested
@@ -405,7 +419,14 @@ class NodeView:
 
 
 class DeviceView:
-    """GPU devices of the nodes of a view."""
+    """GPU devices of the nodes of a view: ``nodes.devices``.
+
+    Examples:
+        >>> from ksched.testing import make_node, make_table
+        >>> devices = ksched.tables.NodeView(make_table([make_node("a", gpus=2), make_node("b", gpus=1)])).devices
+        >>> devices.wholly_free.tolist(), devices.free[1, :2].tolist()
+        ([2, 1], [1000, -1])
+    """
 
     __slots__ = ("_view",)
 

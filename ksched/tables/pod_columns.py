@@ -16,6 +16,12 @@ class PodColumns:
     """Read-only arrays with an entry for each of ``pods``, in their order; ``len(columns)`` is n.
 
     Columns are built on first use.
+
+    Examples:
+        >>> from ksched.tables.pod_columns import PodColumns
+        >>> pods = PodColumns(ksched.tables.PodView(ksched.testing.make_pod(f"p{n}", cpu=n)) for n in (1, 3))
+        >>> pods[pods.request("cpu").argmax()].name
+        'p3'
     """
 
     __slots__ = ("_made", "pods")
@@ -38,7 +44,13 @@ class PodColumns:
         return f"<{type(self).__name__}: {len(self)} pods>"
 
     def column(self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike) -> AnyArray:
-        """Return ``of_pod(pod)`` of each pod, dtype[n]; kept under ``name``."""
+        """Return ``of_pod(pod)`` of each pod, dtype[n].
+
+        Args:
+            name: The key under which the column is cached. All plugins share these keys, so choose a distinctive one.
+            of_pod: A function of the pod alone, called only if the column is not cached.
+            dtype: The type of the array.
+        """
         column = self._made.get(name)
         return self._keep(name, [of_pod(pod) for pod in self.pods], dtype) if column is None else column
 

@@ -100,6 +100,11 @@ class PodView:
     ``workload`` (pairing id), ``index`` (completion index) and the whole ``pod``. From the trace, None where unknown:
     ``user``, ``tenant``, ``queue``, ``app``, ``model``, ``deadline_s``, ``requested_run_s``, ``gang``; and
     ``estimated_run_s``, if the replay has estimates.
+
+    Examples:
+        >>> pod = ksched.tables.PodView(ksched.testing.make_pod("web", cpu="500m", priority=10))
+        >>> pod.key, pod.request("cpu"), pod.priority, pod.gang
+        ('default/web', 500, 10, None)
     """
 
     __slots__ = ("_label_key", "_start_unit", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
