@@ -77,7 +77,7 @@ class RaftClock:
         """True when only heartbeats and client requests can happen until the next fault or change of membership."""
         raft = leader.node.raft
         configuration = raft.tracker.configuration
-        if not self._network.faultless or configuration.joint or configuration.voters != frozenset(self._phases):
+        if not self._network.faultless or configuration.voters != frozenset(self._phases):
             return False
         for member in configuration.voters:
             other, progress = self._members[member], raft.tracker.progress[member]
@@ -108,7 +108,6 @@ class RaftClock:
         ticks = self._ticks_between(leader.id, since, self._kernel.now)
         if ticks:
             raft.election_elapsed = (elapsed + ticks) % self._election_ticks
-            raft.heartbeat_elapsed = 0
         sent = self._time_of_tick(leader.id, since, ticks) if ticks else None
         checked = None
         if elapsed + ticks >= self._election_ticks:

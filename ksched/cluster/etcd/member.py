@@ -237,7 +237,6 @@ class Member:
         return RaftConfig(
             id=self.id,
             election_tick=self._config.election_ticks,
-            heartbeat_tick=1,
             applied=applied,
             max_size_per_message=self._config.max_append_bytes,
         )
@@ -264,7 +263,7 @@ class Member:
         """Have the membership changed; the response is the new Configuration."""
         if not self._hold(self.change_membership, change, then):
             number = self._expect(then)
-            numbered = ConfChange(change.changes, change.transition, number)
+            numbered = ConfChange(change.changes, number)
             self._propose(Entry(type=EntryType.CONF_CHANGE_V2, data=numbered, size=numbered.size))
 
     def read(self, op: Range, then: Then) -> None:

@@ -22,6 +22,8 @@ import pytest
 from _pytest.mark.structures import ParameterSet
 
 _ARGUMENT = re.compile(r"(?P<key>[^\s=]+)(?:=(?:\((?P<list>[^)]*)\)|(?P<value>\S*)))?")
+# The model writes no log. A command without any other output prints "ok".
+_LOG_LINE = re.compile(r" *(DEBUG|INFO|WARN|ERROR) ")
 
 
 @dataclass
@@ -42,8 +44,11 @@ class Case:
         return self.arguments.get(key, [default])[0]
 
 
-def files(kind: str) -> list[ParameterSet]:
-    """The files of one kind as test parameters; a skipped one where there is no data."""
+def files(kind: str, without: str) -> list[ParameterSet]:
+    """The files of one kind as test parameters; a skipped one where there is no data.
+
+    ``without`` matches the names of files about what the model does not have.
+    """
     data = os.environ.get("KSCHED_DATA")
     if not data:
         reason = "KSCHED_DATA is not set: it names the folder with etcd's Raft test files"
@@ -51,7 +56,7 @@ def files(kind: str) -> list[ParameterSet]:
     paths = sorted(Path(data, "raft", kind).glob("*.txt"))
     if not paths:
         raise FileNotFoundError(f"{data}/raft/{kind} has no test files")
-    return [pytest.param(path, id=path.stem) for path in paths]
+    return [pytest.param(path, id=path.stem) for path in paths if not re.match(without, path.stem)]
 
 
 def check(path: Path, run: Callable[[Case], str]) -> None:
@@ -81,7 +86,7 @@ def parse(path: Path) -> list[Case]:
         start = position
         while position < len(lines) and lines[position].strip():
             position += 1
-        case.expected = "\n".join(lines[start:position])
+        case.expected = "\n".join(line for line in lines[start:position] if not _LOG_LINE.match(line)) or "ok"
         cases.append(case)
     return cases
 

@@ -6,11 +6,9 @@ import json
 from collections.abc import Sequence
 
 from ksched.cluster.etcd.raft import Configuration, Entry, EntryType, HardState, Message, Ready, Snapshot
-from ksched.cluster.etcd.raft.messages import LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD
+from ksched.cluster.etcd.raft.progress import ProgressTracker
 
 from .conf_changes import format_changes
-
-_TARGETS = {0: "None", LOCAL_APPEND_THREAD: "AppendThread", LOCAL_APPLY_THREAD: "ApplyThread"}
 
 
 def describe_entry(entry: Entry) -> str:
@@ -25,25 +23,30 @@ def describe_entries(entries: Sequence[Entry]) -> str:
     return "".join(describe_entry(entry) + "\n" for entry in entries)
 
 
-def describe_message(m: Message, indent: str = "") -> str:
-    text = f"{indent}{_target(m.sender)}->{_target(m.to)} {m.type} Term:{m.term} Log:{m.log_term}/{m.index}"
+def describe_message(m: Message) -> str:
+    text = f"{m.sender:x}->{m.to:x} {m.type} Term:{m.term} Log:{m.log_term}/{m.index}"
     if m.reject:
         text += f" Rejected (Hint: {m.reject_hint})"
     if m.commit:
         text += f" Commit:{m.commit}"
-    if m.vote:
-        text += f" Vote:{m.vote}"
     if len(m.entries) == 1:
         text += f" Entries:[{describe_entry(m.entries[0])}]"
     elif m.entries:
-        lines = [f"\n{indent}  {describe_entry(entry)}" for entry in m.entries]
-        text += f" Entries:[{''.join(lines)}\n{indent}]"
+        lines = [f"\n  {describe_entry(entry)}" for entry in m.entries]
+        text += f" Entries:[{''.join(lines)}\n]"
     if m.snapshot is not None and m.snapshot.index:
-        text += f"\n{indent}  Snapshot: {describe_snapshot(m.snapshot)}"
-    if m.responses:
-        lines = ["\n" + describe_message(response, indent + "  ") for response in m.responses]
-        text += f" Responses:[{''.join(lines)}\n{indent}]"
+        text += f"\n  Snapshot: {describe_snapshot(m.snapshot)}"
     return text
+
+
+def describe_progress(tracker: ProgressTracker) -> str:
+    lines = []
+    for member, progress in tracker.progress.items():
+        words = str(progress).split()
+        if member in tracker.configuration.learners:
+            words.insert(3, "learner")
+        lines.append(f"{member}: {' '.join(words)}\n")
+    return "".join(lines)
 
 
 def describe_snapshot(snapshot: Snapshot) -> str:
@@ -68,10 +71,6 @@ def describe_ready(ready: Ready) -> str:
     return f"Ready MustSync={str(ready.must_sync).lower()}:\n{text}" if text else "<empty Ready>"
 
 
-def _target(member: int) -> str:
-    return _TARGETS.get(member, f"{member:x}")
-
-
 def _hard_state(state: HardState) -> str:
     vote = f" Vote:{state.vote}" if state.vote else ""
     return f"Term:{state.term}{vote} Commit:{state.commit}"
@@ -80,9 +79,9 @@ def _hard_state(state: HardState) -> str:
 def _conf_state(configuration: Configuration) -> str:
     sets = {
         "Voters": configuration.voters,
-        "VotersOutgoing": configuration.outgoing,
+        "VotersOutgoing": (),
         "Learners": configuration.learners,
-        "LearnersNext": configuration.learners_next,
+        "LearnersNext": (),
     }
     fields = [f"{name}:[{' '.join(map(str, sorted(ids)))}]" for name, ids in sets.items()]
-    return " ".join([*fields, f"AutoLeave:{str(configuration.auto_leave).lower()}"])
+    return " ".join([*fields, "AutoLeave:false"])

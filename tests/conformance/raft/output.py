@@ -1,4 +1,4 @@
-"""What the interaction files compare: output of the commands and the log of the members, in one stream."""
+"""What the interaction files compare: the output of the commands."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ LEVELS = ("DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE")
 
 
 class Output:
-    """Collects text. Below the level log lines are dropped, at NONE everything is. A ``Logger`` of the core."""
+    """Collects text. At the level NONE it is dropped."""
 
     def __init__(self) -> None:
         self._text: list[str] = []
@@ -34,19 +34,3 @@ class Output:
         yield
         outer.extend(f"  {line}\n" for line in self.take().splitlines())
         self._text = outer
-
-    def _log(self, level: int, template: str, args: tuple[object, ...]) -> None:
-        if level >= self.level:
-            self.write(f"{LEVELS[level]} {template % args}\n")
-
-    def debug(self, template: str, /, *args: object) -> None:
-        self._log(0, template, args)
-
-    def info(self, template: str, /, *args: object) -> None:
-        self._log(1, template, args)
-
-    def warning(self, template: str, /, *args: object) -> None:
-        self._log(2, template, args)
-
-    def error(self, template: str, /, *args: object) -> None:
-        self._log(3, template, args)

@@ -7,40 +7,34 @@ from pathlib import Path
 import pytest
 
 from ksched.cluster.etcd.raft import ConfChangeRefused
-from ksched.cluster.etcd.raft.changer import Changer
-from ksched.cluster.etcd.raft.tracker import ProgressTracker
+from ksched.cluster.etcd.raft.progress import ProgressTracker
 
 from .conf_changes import parse_changes
 from .datadriven import Case, check, files
+from .describe import describe_progress
 
 
 class _Changes:
     """A configuration to which one change after the other is made; each command is one entry of the log."""
 
     def __init__(self) -> None:
-        self.tracker = ProgressTracker(max_inflight_messages=10)
+        self.tracker = ProgressTracker(max_inflight=10)
         self.last_index = 0
 
     def run(self, case: Case) -> str:
-        changer = Changer(self.tracker, self.last_index)
+        assert case.command == "simple"
         self.last_index += 1
-        changes = parse_changes(case.input)
         try:
-            if case.command == "simple":
-                changed = changer.simple(changes)
-            elif case.command == "enter-joint":
-                changed = changer.enter_joint(changes, auto_leave=case.value("autoleave", "false") == "true")
-            else:
-                assert case.command == "leave-joint"
-                changed = changer.leave_joint()
+            changed = self.tracker.configuration.changed(parse_changes(case.input))
         except ConfChangeRefused as error:
             return str(error)
-        self.tracker.switch(*changed)
-        lines = [f"{member}: {progress}\n" for member, progress in self.tracker.progress.items()]
-        return f"{self.tracker.configuration}\n{''.join(lines)}"
+        self.tracker.switch(changed, self.last_index - 1)
+        members = {"voters": changed.voters, "learners": changed.learners}
+        listed = " ".join(f"{name}=({' '.join(map(str, sorted(ids)))})" for name, ids in members.items() if ids)
+        return f"{listed}\n{describe_progress(self.tracker)}"
 
 
 @pytest.mark.data
-@pytest.mark.parametrize("path", files("confchange"))
+@pytest.mark.parametrize("path", files("confchange", without="joint_"))
 def test_membership_changes_come_to_what_etcd_makes_of_them(path: Path) -> None:
     check(path, _Changes().run)

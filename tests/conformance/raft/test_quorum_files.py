@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.cluster.etcd.raft.configuration import Configuration
-from ksched.cluster.etcd.raft.quorum import NO_LIMIT
+from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
 
 from .datadriven import Case, check, files
 
@@ -19,7 +18,7 @@ def _ids(values: list[str]) -> list[int]:
 
 def _by_voter(case: Case, values: list[str]) -> dict[int, str]:
     """What each voter reported, in the order of first mention; an underscore is no report."""
-    voters = dict.fromkeys(_ids(case.arguments.get("cfg", [])) + _ids(case.arguments.get("cfgj", [])))
+    voters = dict.fromkeys(_ids(case.arguments.get("cfg", [])))
     return {voter: value for voter, value in zip(voters, values, strict=True) if value != "_"}
 
 
@@ -45,33 +44,28 @@ def _committed_by_counting(voters: frozenset[int], acked: Mapping[int, int]) -> 
     return max(reached, default=0)
 
 
-def _committed(case: Case, first: frozenset[int], second: frozenset[int]) -> str:
+def _committed(case: Case, configuration: Configuration) -> str:
     acked = {voter: int(value) for voter, value in _by_voter(case, case.arguments.get("idx", [])).items()}
-    index = Configuration(first, second).committed_index(acked)
-    assert index == Configuration(second, first).committed_index(acked)
-    assert index == min(_committed_by_counting(half, acked) for half in (first, second))
-    if not second:
-        assert index == Configuration(first, first).committed_index(acked)
-        for voter, own in acked.items():
-            if own < index:
-                assert index == Configuration(first).committed_index({**acked, voter: own - 1})
-                assert index == Configuration(first).committed_index({**acked, voter: 0})
-    return f"{_describe(first | second, acked)}{'∞' if index == NO_LIMIT else index}"
+    index = configuration.committed_index(acked)
+    assert index == _committed_by_counting(configuration.voters, acked)
+    for voter, own in acked.items():
+        if own < index:
+            assert index == configuration.committed_index({**acked, voter: own - 1})
+            assert index == configuration.committed_index({**acked, voter: 0})
+    return f"{_describe(configuration.voters, acked)}{'∞' if index == NO_LIMIT else index}"
 
 
-def _vote(case: Case, first: frozenset[int], second: frozenset[int]) -> str:
+def _vote(case: Case, configuration: Configuration) -> str:
     votes = {voter: value == "y" for voter, value in _by_voter(case, case.arguments.get("votes", [])).items()}
-    result = Configuration(first, second).vote_result(votes)
-    assert result is Configuration(second, first).vote_result(votes)
-    return result.value
+    return configuration.vote_result(votes).value
 
 
 def _run(case: Case) -> str:
     answer = {"committed": _committed, "vote": _vote}[case.command]
-    return answer(case, *(frozenset(_ids(case.arguments.get(key, []))) for key in ("cfg", "cfgj")))
+    return answer(case, Configuration(frozenset(_ids(case.arguments.get("cfg", [])))))
 
 
 @pytest.mark.data
-@pytest.mark.parametrize("path", files("quorum"))
+@pytest.mark.parametrize("path", files("quorum", without="joint_"))
 def test_quorums_agree_with_etcd(path: Path) -> None:
     check(path, _run)

@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
-from ksched.cluster.etcd.raft.conf_change import ConfChange, ConfChangeSingle, ConfChangeType, Transition
-from ksched.cluster.etcd.raft.config import RaftConfig
-from ksched.cluster.etcd.raft.configuration import Configuration
+from ksched.cluster.etcd.raft.configuration import ConfChange, ConfChangeSingle, ConfChangeType, Configuration
 from ksched.cluster.etcd.raft.errors import (
     Compacted,
     ConfChangeRefused,
     InvariantViolated,
-    LocalMessage,
     PeerNotFound,
     ProposalDropped,
     RaftError,
     SnapshotOutOfDate,
-    SnapshotUnavailable,
     Unavailable,
 )
-from ksched.cluster.etcd.raft.logger import Logger
-from ksched.cluster.etcd.raft.messages import Entry, EntryType, HardState, Message, MessageType, ReadState, Snapshot
-from ksched.cluster.etcd.raft.raw_node import RawNode
-from ksched.cluster.etcd.raft.ready import Ready
-from ksched.cluster.etcd.raft.role import Role, SoftState
-from ksched.cluster.etcd.raft.status import Status
-from ksched.cluster.etcd.raft.storage import MemoryStorage, Storage
+from ksched.cluster.etcd.raft.messages import (
+    Entry,
+    EntryType,
+    HardState,
+    Message,
+    MessageType,
+    ReadState,
+    Role,
+    Snapshot,
+    SoftState,
+)
+from ksched.cluster.etcd.raft.raft import RaftConfig
+from ksched.cluster.etcd.raft.raw_node import RawNode, Ready
+from ksched.cluster.etcd.raft.storage import MemoryStorage
 
 __all__ = [
     "Compacted",
@@ -36,8 +39,6 @@ __all__ = [
     "EntryType",
     "HardState",
     "InvariantViolated",
-    "LocalMessage",
-    "Logger",
     "MemoryStorage",
     "Message",
     "MessageType",
@@ -51,10 +52,6 @@ __all__ = [
     "Role",
     "Snapshot",
     "SnapshotOutOfDate",
-    "SnapshotUnavailable",
     "SoftState",
-    "Status",
-    "Storage",
-    "Transition",
     "Unavailable",
 ]

@@ -1,66 +1,99 @@
-"""The members of a cluster: voters, in one majority or during a change in two, and learners."""
+"""The members of a cluster, their quorums, and changes of the membership (etcd: raft/quorum, raft/confchange).
+
+One voter changes at a time (Ongaro, "Consensus: Bridging Theory and Practice", section 4.1), so there are no joint
+configurations.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
 
-from ksched.cluster.etcd.raft import quorum
-from ksched.cluster.etcd.raft.names import id_list
-from ksched.cluster.etcd.raft.quorum import VoteResult
+from ksched.cluster.etcd.raft.errors import ConfChangeRefused
 
-_NONE: frozenset[int] = frozenset()
+# Encoded bytes of one change: tags, length, type and the ten bytes of a random 64-bit member id.
+_CHANGE_BYTES = 15
+
+
+class ConfChangeType(Enum):
+    ADD_NODE = 0
+    REMOVE_NODE = 1
+    UPDATE_NODE = 2
+    ADD_LEARNER_NODE = 3
+
+
+@dataclass(slots=True, frozen=True)
+class ConfChangeSingle:
+    type: ConfChangeType
+    member: int
+
+
+@dataclass(slots=True, frozen=True)
+class ConfChange:
+    """Changes to be made together, as written to the log (etcd: raftpb.ConfChangeV2). ``context`` is the caller's."""
+
+    changes: tuple[ConfChangeSingle, ...]
+    context: Any = None
+
+    @property
+    def size(self) -> int:
+        """Encoded bytes."""
+        return _CHANGE_BYTES * len(self.changes)
+
+
+# An index or size no log reaches.
+NO_LIMIT = (1 << 64) - 1
+
+
+class VoteResult(Enum):
+    PENDING = "VotePending"
+    LOST = "VoteLost"
+    WON = "VoteWon"
 
 
 @dataclass(slots=True, frozen=True)
 class Configuration:
-    """The membership at one point of the log (etcd: raftpb.ConfState and tracker.Config in one).
+    """The membership at one point of the log (etcd: raftpb.ConfState). A learner is never a voter."""
 
-    ``outgoing`` is empty unless the configuration is joint; then decisions need a majority of both. A learner is
-    never a voter of either. A voter of ``outgoing`` that is to become a learner waits in ``learners_next``.
-    ``auto_leave`` has the leader propose the end of the joint configuration by itself.
-    """
-
-    voters: frozenset[int] = field(default=_NONE)
-    outgoing: frozenset[int] = field(default=_NONE)
-    learners: frozenset[int] = field(default=_NONE)
-    learners_next: frozenset[int] = field(default=_NONE)
-    auto_leave: bool = False
-
-    @property
-    def joint(self) -> bool:
-        return bool(self.outgoing)
-
-    def all_voters(self) -> frozenset[int]:
-        return self.voters | self.outgoing if self.outgoing else self.voters
+    voters: frozenset[int] = frozenset()
+    learners: frozenset[int] = frozenset()
 
     def members(self) -> frozenset[int]:
-        """Voters and learners; those in ``learners_next`` are still voters of ``outgoing``."""
-        return self.voters | self.outgoing | self.learners
+        return self.voters | self.learners
 
-    def is_single_voter(self) -> bool:
-        return len(self.voters) == 1 and not self.outgoing
+    def committed_index(self, acked: Mapping[int, int]) -> int:
+        """The highest index that a majority has acknowledged; a voter not in ``acked`` counts as 0."""
+        if not self.voters:
+            return NO_LIMIT
+        indexes = sorted([acked.get(voter, 0) for voter in self.voters])
+        return indexes[(len(indexes) - 1) // 2]
 
-    def committed_index(self, acked: dict[int, int]) -> int:
-        """The highest index acknowledged by a quorum; ``acked`` is by member, a missing one counts as 0."""
-        index = quorum.committed_index(self.voters, acked)
-        if self.outgoing:
-            return min(index, quorum.committed_index(self.outgoing, acked))
-        return index
+    def vote_result(self, votes: Mapping[int, bool]) -> VoteResult:
+        """Whether a majority said yes, still may, or cannot any more. Without voters the vote is won."""
+        granted = sum(1 for voter in self.voters if votes.get(voter))
+        missing = sum(1 for voter in self.voters if voter not in votes)
+        majority = len(self.voters) // 2 + 1
+        if granted >= majority or not self.voters:
+            return VoteResult.WON
+        return VoteResult.PENDING if granted + missing >= majority else VoteResult.LOST
 
-    def vote_result(self, votes: dict[int, bool]) -> VoteResult:
-        return quorum.joint_result(
-            quorum.vote_result(self.voters, votes),
-            quorum.vote_result(self.outgoing, votes),
-        )
-
-    def __str__(self) -> str:
-        text = "voters=" + id_list(self.voters)
-        if self.outgoing:
-            text += "&&" + id_list(self.outgoing)
-        if self.learners:
-            text += " learners=" + id_list(self.learners)
-        if self.learners_next:
-            text += " learners_next=" + id_list(self.learners_next)
-        if self.auto_leave:
-            text += " autoleave"
-        return text
+    def changed(self, changes: Iterable[ConfChangeSingle]) -> Configuration:
+        """The configuration after changes of at most one voter, and any number of learners."""
+        voters, learners = set(self.voters), set(self.learners)
+        for change in changes:
+            # etcd puts member 0 into a change that it decided not to make after all.
+            if change.member == 0 or change.type is ConfChangeType.UPDATE_NODE:
+                continue
+            voters.discard(change.member)
+            learners.discard(change.member)
+            if change.type is ConfChangeType.ADD_NODE:
+                voters.add(change.member)
+            elif change.type is ConfChangeType.ADD_LEARNER_NODE:
+                learners.add(change.member)
+        if not voters:
+            raise ConfChangeRefused("removed all voters")
+        if len(voters ^ self.voters) > 1:
+            raise ConfChangeRefused("more than one voter changed without entering joint config")
+        return Configuration(frozenset(voters), frozenset(learners))

@@ -8,8 +8,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from ksched.cluster.etcd.raft.messages import EntryType, Message, MessageType
-from ksched.cluster.etcd.raft.role import Role
+from ksched.cluster.etcd.raft.messages import EntryType, Message, MessageType, Role
 
 if TYPE_CHECKING:
     from ksched.cluster.etcd.raft.raft import Raft
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 class Campaign(Enum):
     PRE_ELECTION = "CampaignPreElection"
     ELECTION = "CampaignElection"
-    # Asked for by the leader itself: voters do not hold its lease against the candidate.
+    # Forced by TIMEOUT_NOW: voters do not hold their leader's lease against the candidate.
     TRANSFER = "CampaignTransfer"
 
 
@@ -30,21 +29,8 @@ RESPONSE_TO = {
 
 def hup(raft: Raft, campaign: Campaign) -> None:
     """Campaigns, if the member is in a position to."""
-    if raft.role is Role.LEADER:
-        raft.logger.debug("%x ignoring MsgHup because already leader", raft.id)
-        return
-    if not raft.promotable():
-        raft.logger.warning("%x is unpromotable and can not campaign", raft.id)
-        return
-    if _has_unapplied_conf_changes(raft):
-        raft.logger.warning(
-            "%x cannot campaign at term %d since there are still pending configuration changes to apply",
-            raft.id,
-            raft.term,
-        )
-        return
-    raft.logger.info("%x is starting a new election at term %d", raft.id, raft.term)
-    campaign_for(raft, campaign)
+    if raft.role is not Role.LEADER and raft.promotable() and not _has_unapplied_conf_changes(raft):
+        campaign_for(raft, campaign)
 
 
 def _has_unapplied_conf_changes(raft: Raft) -> bool:
@@ -64,20 +50,11 @@ def campaign_for(raft: Raft, campaign: Campaign) -> None:
         request, term = MessageType.VOTE, raft.term
     index, log_term = raft.log.last_entry()
     context = campaign if campaign is Campaign.TRANSFER else None
-    for voter in sorted(raft.tracker.configuration.all_voters()):
+    for voter in sorted(raft.tracker.configuration.voters):
         if voter == raft.id:
             # The own vote counts when it is durable, so it takes the way of all answers.
             raft.send(Message(RESPONSE_TO[request], voter, term=term))
             continue
-        raft.logger.info(
-            "%x [logterm: %d, index: %d] sent %s request to %x at term %d",
-            raft.id,
-            log_term,
-            index,
-            request,
-            voter,
-            raft.term,
-        )
         raft.send(Message(request, voter, term=term, index=index, log_term=log_term, context=context))
 
 
@@ -89,7 +66,6 @@ def handle_vote_request(raft: Raft, m: Message) -> None:
         or (m.type is MessageType.PRE_VOTE and m.term > raft.term)
     )
     granted = may_vote and raft.log.is_up_to_date(m.index, m.log_term)
-    log_request(raft, m, "cast %s for" if granted else "rejected %s from")
     if not granted:
         raft.send(Message(RESPONSE_TO[m.type], m.sender, term=raft.term, reject=True))
         return
@@ -98,20 +74,3 @@ def handle_vote_request(raft: Raft, m: Message) -> None:
     if m.type is MessageType.VOTE:
         raft.election_elapsed = 0
         raft.vote = m.sender
-
-
-def log_request(raft: Raft, m: Message, verdict: str, reason: str = "") -> None:
-    index, term = raft.log.last_entry()
-    raft.logger.info(
-        "%x [logterm: %d, index: %d, vote: %x] " + verdict + " %x [logterm: %d, index: %d] at term %d%s",
-        raft.id,
-        term,
-        index,
-        raft.vote,
-        m.type,
-        m.sender,
-        m.log_term,
-        m.index,
-        raft.term,
-        reason,
-    )

@@ -8,17 +8,10 @@ class RaftError(Exception):
 
 
 class ProposalDropped(RaftError):
-    """The proposal was not taken: no leader is known, leadership is on the move, or too much is uncommitted."""
+    """The proposal was not taken: no leader is known, or the leader was removed."""
 
     def __init__(self) -> None:
         super().__init__("raft proposal dropped")
-
-
-class LocalMessage(RaftError):
-    """A message that only a member may send to itself came from outside."""
-
-    def __init__(self) -> None:
-        super().__init__("raft: cannot step raft local message")
 
 
 class PeerNotFound(RaftError):
@@ -47,13 +40,6 @@ class SnapshotOutOfDate(RaftError):
 
     def __init__(self) -> None:
         super().__init__("requested index is older than the existing snapshot")
-
-
-class SnapshotUnavailable(RaftError):
-    """The storage cannot give a snapshot just now; the leader tries again later."""
-
-    def __init__(self) -> None:
-        super().__init__("snapshot is temporarily unavailable")
 
 
 class ConfChangeRefused(RaftError):

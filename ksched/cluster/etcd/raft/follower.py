@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ksched.cluster.etcd.raft import election
 from ksched.cluster.etcd.raft.errors import ProposalDropped
-from ksched.cluster.etcd.raft.messages import NONE, Message, MessageType, ReadState, Snapshot
+from ksched.cluster.etcd.raft.messages import Message, MessageType, ReadState, Snapshot
 
 if TYPE_CHECKING:
     from ksched.cluster.etcd.raft.raft import Raft
@@ -25,15 +25,6 @@ def step(raft: Raft, m: Message) -> None:
         handle(raft, m)
 
 
-def forget_leader(raft: Raft) -> None:
-    """Makes the follower vote for others at once, as if it had not heard of its leader for an election timeout."""
-    if raft.config.lease_based_reads:
-        raft.logger.error("ignoring MsgForgetLeader due to ReadOnlyLeaseBased")
-    elif raft.lead:
-        raft.logger.info("%x forgetting leader %x at term %d", raft.id, raft.lead, raft.term)
-        raft.lead = NONE
-
-
 def _handle_append(raft: Raft, m: Message) -> None:
     log = raft.log
     if m.index < log.committed:
@@ -43,15 +34,6 @@ def _handle_append(raft: Raft, m: Message) -> None:
     if last_new is not None:
         raft.send(Message(MessageType.APP_RESP, m.sender, index=last_new))
         return
-    raft.logger.debug(
-        "%x [logterm: %d, index: %d] rejected MsgApp [logterm: %d, index: %d] from %x",
-        raft.id,
-        log.term_or_zero(m.index),
-        m.index,
-        m.log_term,
-        m.index,
-        m.sender,
-    )
     # The last place where the logs may still agree: behind it our terms are above the leader's.
     hint, hint_term = log.find_conflict_by_term(min(m.index, log.last_index()), m.log_term)
     raft.send(
@@ -74,14 +56,6 @@ def _handle_heartbeat(raft: Raft, m: Message) -> None:
 def _handle_snapshot(raft: Raft, m: Message) -> None:
     snapshot = m.snapshot or Snapshot()
     restored = _restore(raft, snapshot)
-    raft.logger.info(
-        "%x [commit: %d] %s snapshot [index: %d, term: %d]",
-        raft.id,
-        raft.log.committed,
-        "restored" if restored else "ignored",
-        snapshot.index,
-        snapshot.term,
-    )
     index = raft.log.last_index() if restored else raft.log.committed
     raft.send(Message(MessageType.APP_RESP, m.sender, index=index))
 
@@ -89,74 +63,30 @@ def _handle_snapshot(raft: Raft, m: Message) -> None:
 def _restore(raft: Raft, snapshot: Snapshot) -> bool:
     """Replaces log and configuration by the snapshot; False if there is no need or no place for it."""
     log = raft.log
-    if snapshot.index <= log.committed:
+    if snapshot.index <= log.committed or raft.id not in snapshot.configuration.members():
         return False
-    if raft.id not in snapshot.configuration.members():
-        raft.logger.warning(
-            "%x attempted to restore snapshot but it is not in the ConfState %s; should never happen",
-            raft.id,
-            snapshot.configuration,
-        )
-        return False
-    last_index, last_term = log.last_entry()
     if log.matches(snapshot.index, snapshot.term):
-        raft.logger.info(
-            "%x [commit: %d, lastindex: %d, lastterm: %d] fast-forwarded commit to snapshot [index: %d, term: %d]",
-            raft.id,
-            log.committed,
-            last_index,
-            last_term,
-            snapshot.index,
-            snapshot.term,
-        )
         log.commit_to(snapshot.index)
         return False
     log.restore(snapshot)
-    raft.restore_configuration(snapshot.configuration)
-    raft.logger.info(
-        "%x [commit: %d, lastindex: %d, lastterm: %d] restored snapshot [index: %d, term: %d]",
-        raft.id,
-        log.committed,
-        *log.last_entry(),
-        snapshot.index,
-        snapshot.term,
-    )
+    raft.tracker.switch(snapshot.configuration, log.last_index())
     return True
 
 
 def _handle_timeout_now(raft: Raft, m: Message) -> None:
-    raft.logger.info(
-        "%x [term %d] received MsgTimeoutNow from %x and starts an election to get leadership.",
-        raft.id,
-        raft.term,
-        m.sender,
-    )
-    # Without pre-vote: the leader itself asked, so this is no return from a partition.
+    # Without pre-vote: the member was asked to, so this is no return from a partition.
     election.hup(raft, election.Campaign.TRANSFER)
 
 
 def _forward_proposal(raft: Raft, m: Message) -> None:
     if not raft.lead:
-        raft.logger.info("%x no leader at term %d; dropping proposal", raft.id, raft.term)
         raise ProposalDropped
-    if raft.config.disable_proposal_forwarding:
-        raft.logger.info("%x not forwarding to leader %x at term %d; dropping proposal", raft.id, raft.lead, raft.term)
-        raise ProposalDropped
-    raft.send(replace(m, to=raft.lead))
-
-
-def _forward_transfer(raft: Raft, m: Message) -> None:
-    if not raft.lead:
-        raft.logger.info("%x no leader at term %d; dropping leader transfer msg", raft.id, raft.term)
-        return
     raft.send(replace(m, to=raft.lead))
 
 
 def _forward_read(raft: Raft, m: Message) -> None:
-    if not raft.lead:
-        raft.logger.info("%x no leader at term %d; dropping index reading msg", raft.id, raft.term)
-        return
-    raft.send(replace(m, to=raft.lead))
+    if raft.lead:
+        raft.send(replace(m, to=raft.lead))
 
 
 def _handle_read_response(raft: Raft, m: Message) -> None:
@@ -169,7 +99,6 @@ _HANDLERS = {
     MessageType.SNAP: _handle_snapshot,
     MessageType.TIMEOUT_NOW: _handle_timeout_now,
     MessageType.PROP: _forward_proposal,
-    MessageType.TRANSFER_LEADER: _forward_transfer,
     MessageType.READ_INDEX: _forward_read,
     MessageType.READ_INDEX_RESP: _handle_read_response,
 }

@@ -5,41 +5,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ksched.cluster.etcd.raft.configuration import NO_LIMIT
 from ksched.cluster.etcd.raft.errors import Compacted, InvariantViolated, Unavailable
-from ksched.cluster.etcd.raft.logger import Logger
 from ksched.cluster.etcd.raft.messages import Entry, Snapshot, encoded_size, limit_size
-from ksched.cluster.etcd.raft.quorum import NO_LIMIT
-from ksched.cluster.etcd.raft.storage import Storage
+from ksched.cluster.etcd.raft.storage import MemoryStorage
 from ksched.cluster.etcd.raft.unstable import Unstable
 
 
 class RaftLog:
-    """Storage and unstable end as one log. Always ``applied <= applying <= committed <= last_index()``.
+    """Storage and unstable end as one log. Always ``applied <= committed <= last_index()``."""
 
-    ``applying`` is what was handed out to be applied; at most ``max_applying_size`` encoded bytes of entries are on
-    their way there at a time (one entry may go over).
-    """
+    __slots__ = ("_storage", "applied", "committed", "unstable")
 
-    __slots__ = (
-        "_applying_paused",
-        "_applying_size",
-        "_logger",
-        "_max_applying_size",
-        "_storage",
-        "applied",
-        "applying",
-        "committed",
-        "unstable",
-    )
-
-    def __init__(self, storage: Storage, logger: Logger, max_applying_size: int = NO_LIMIT) -> None:
+    def __init__(self, storage: MemoryStorage) -> None:
         self._storage = storage
-        self._logger = logger
-        self.unstable = Unstable(storage.last_index() + 1, logger)
-        self.committed = self.applying = self.applied = storage.first_index() - 1
-        self._max_applying_size = max_applying_size
-        self._applying_size = 0
-        self._applying_paused = False
+        self.unstable = Unstable(storage.last_index() + 1)
+        self.committed = self.applied = storage.first_index() - 1
 
     def first_index(self) -> int:
         snapshot = self.unstable.snapshot
@@ -132,22 +113,7 @@ class RaftLog:
 
     def _find_conflict(self, entries: Sequence[Entry]) -> int | None:
         """The index of the first entry that our log has not, or has with another term."""
-        if not entries:
-            return None
-        last = self.last_index()
-        if entries[0].index > last:
-            return entries[0].index
-        for entry in entries:
-            if not self.matches(entry.index, entry.term):
-                if entry.index <= last:
-                    self._logger.info(
-                        "found conflict at index %d [existing term: %d, conflicting term: %d]",
-                        entry.index,
-                        self.term_or_zero(entry.index),
-                        entry.term,
-                    )
-                return entry.index
-        return None
+        return next((entry.index for entry in entries if not self.matches(entry.index, entry.term)), None)
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
         """The last entry at or before ``index`` whose term is at most ``term``, and its term (0 if unknown).
@@ -185,59 +151,26 @@ class RaftLog:
         self.commit_to(index)
         return True
 
-    def next_committed(self, *, allow_unstable: bool) -> Sequence[Entry]:
-        """Entries to be applied next. ``allow_unstable`` includes those not known to be durable here."""
-        if not self.has_next_committed(allow_unstable=allow_unstable):
-            return ()
-        room = self._max_applying_size - self._applying_size
-        return self.slice(self.applying + 1, self._max_appliable(allow_unstable) + 1, room)
+    def next_committed(self, max_size: int) -> Sequence[Entry]:
+        """Entries to be applied next, up to ``max_size`` encoded bytes, but at least one if there is any."""
+        return self.slice(self.applied + 1, self.committed + 1, max_size) if self.has_next_committed() else ()
 
-    def has_next_committed(self, *, allow_unstable: bool) -> bool:
+    def has_next_committed(self) -> bool:
         # Nothing may be applied before a snapshot that stands for it.
-        if self._applying_paused or self.unstable.snapshot is not None:
-            return False
-        return self.applying < self._max_appliable(allow_unstable)
+        return self.unstable.snapshot is None and self.applied < self.committed
 
-    def _max_appliable(self, allow_unstable: bool) -> int:
-        return self.committed if allow_unstable else min(self.committed, self.unstable.offset - 1)
-
-    def accept_applying(self, index: int, size: int, *, allow_unstable: bool) -> None:
-        """Entries of ``size`` encoded bytes up to ``index`` were handed out to be applied."""
-        if index > self.committed:
-            raise InvariantViolated(
-                f"applying({index}) is out of range [prevApplying({self.applying}), committed({self.committed})]"
-            )
-        self.applying = index
-        self._applying_size += size
-        self._applying_paused = self._applying_size >= self._max_applying_size or index < self._max_appliable(
-            allow_unstable
-        )
-
-    def applied_to(self, index: int, size: int) -> None:
-        """Entries of ``size`` encoded bytes up to ``index`` are applied."""
+    def applied_to(self, index: int) -> None:
+        """Entries up to ``index`` are applied."""
         if not self.applied <= index <= self.committed:
             raise InvariantViolated(
                 f"applied({index}) is out of range [prevApplied({self.applied}), committed({self.committed})]"
             )
         self.applied = index
-        self.applying = max(self.applying, index)
-        self._applying_size = max(0, self._applying_size - size)
-        self._applying_paused = self._applying_size >= self._max_applying_size
 
     def snapshot(self) -> Snapshot:
         return self.unstable.snapshot or self._storage.snapshot()
 
     def restore(self, snapshot: Snapshot) -> None:
         """Replaces the log by a snapshot from the leader."""
-        self._logger.info(
-            "log [%s] starts to restore snapshot [index: %d, term: %d]", self, snapshot.index, snapshot.term
-        )
         self.committed = snapshot.index
         self.unstable.restore(snapshot)
-
-    def __str__(self) -> str:
-        return (
-            f"committed={self.committed}, applied={self.applied}, applying={self.applying}, "
-            f"unstable.offset={self.unstable.offset}, unstable.offsetInProgress={self.unstable.in_progress}, "
-            f"len(unstable.Entries)={len(self.unstable.entries)}"
-        )

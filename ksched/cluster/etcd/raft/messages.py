@@ -8,17 +8,25 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from enum import IntEnum
 from typing import Any
 
-from ksched.cluster.etcd.raft.configuration import Configuration
-from ksched.cluster.etcd.raft.names import Named
-from ksched.cluster.etcd.raft.quorum import NO_LIMIT
+from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
+
+
+class Named(IntEnum):
+    """An enumeration whose text is etcd's, a prefix and the name in camel case: ``APP_RESP`` reads ``MsgAppResp``."""
+
+    @property
+    def prefix(self) -> str:
+        raise NotImplementedError
+
+    def __str__(self) -> str:
+        return self.prefix + self.name.title().replace("_", "")
+
 
 # The id of no member.
 NONE = 0
-# Addresses of a member's own append and apply workers, with asynchronous storage writes.
-LOCAL_APPEND_THREAD = NO_LIMIT
-LOCAL_APPLY_THREAD = NO_LIMIT - 1
 
 # Bytes of an encoded entry beside its payload: tags, type, a term and an index of usual length, payload length.
 ENTRY_OVERHEAD = 16
@@ -84,31 +92,17 @@ class MessageType(Named):
     SNAP = 7
     HEARTBEAT = 8
     HEARTBEAT_RESP = 9
-    TRANSFER_LEADER = 13
     TIMEOUT_NOW = 14
     READ_INDEX = 15
     READ_INDEX_RESP = 16
     PRE_VOTE = 17
     PRE_VOTE_RESP = 18
-    STORAGE_APPEND = 19
-    STORAGE_APPEND_RESP = 20
-    STORAGE_APPLY = 21
-    STORAGE_APPLY_RESP = 22
 
     @property
     def prefix(self) -> str:
         return "Msg"
 
 
-# Between a member and its own append and apply workers; from another member they are refused.
-LOCAL_TYPES = frozenset(
-    {
-        MessageType.STORAGE_APPEND,
-        MessageType.STORAGE_APPEND_RESP,
-        MessageType.STORAGE_APPLY,
-        MessageType.STORAGE_APPLY_RESP,
-    }
-)
 # Messages that only make sense from a member of the configuration.
 RESPONSE_TYPES = frozenset(
     {
@@ -117,8 +111,6 @@ RESPONSE_TYPES = frozenset(
         MessageType.HEARTBEAT_RESP,
         MessageType.READ_INDEX_RESP,
         MessageType.PRE_VOTE_RESP,
-        MessageType.STORAGE_APPEND_RESP,
-        MessageType.STORAGE_APPLY_RESP,
     }
 )
 
@@ -129,8 +121,7 @@ class Message:
 
     ``index`` and ``log_term`` name a log position: the one before ``entries`` in APP, the candidate's last in VOTE,
     the last acknowledged (or the refused) in APP_RESP. ``context`` is the read's own in READ_INDEX, the number of
-    reads a heartbeat confirms, or the mark of a leadership transfer in VOTE. ``responses`` are to be delivered when
-    the local worker has finished, with asynchronous storage writes.
+    reads a heartbeat confirms, or the mark of a leadership transfer in VOTE.
     """
 
     type: MessageType
@@ -141,12 +132,10 @@ class Message:
     index: int = 0
     entries: Sequence[Entry] = ()
     commit: int = 0
-    vote: int = NONE
     snapshot: Snapshot | None = None
     reject: bool = False
     reject_hint: int = 0
     context: Any = None
-    responses: Sequence[Message] = ()
 
     @property
     def size(self) -> int:
@@ -155,18 +144,9 @@ class Message:
         return size + self.snapshot.size if self.snapshot is not None else size
 
 
-def is_local_target(member: int) -> bool:
-    return member in (LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD)
-
-
-def payload_size(entries: Sequence[Entry]) -> int:
-    """Bytes of the payloads; an entry without one counts nothing."""
-    return sum([entry.size for entry in entries])
-
-
 def encoded_size(entries: Sequence[Entry]) -> int:
     """Bytes of the entries as they are stored or sent."""
-    return payload_size(entries) + ENTRY_OVERHEAD * len(entries)
+    return sum([entry.size for entry in entries]) + ENTRY_OVERHEAD * len(entries)
 
 
 def limit_size(entries: Sequence[Entry], max_size: int) -> Sequence[Entry]:
@@ -179,3 +159,22 @@ def limit_size(entries: Sequence[Entry], max_size: int) -> Sequence[Entry]:
         if size > max_size and count:
             return entries[:count]
     return entries
+
+
+class Role(Named):
+    FOLLOWER = 0
+    CANDIDATE = 1
+    LEADER = 2
+    PRE_CANDIDATE = 3
+
+    @property
+    def prefix(self) -> str:
+        return "State"
+
+
+@dataclass(slots=True, frozen=True)
+class SoftState:
+    """The leader as this member knows it, and the member's own role. Not kept over a restart."""
+
+    lead: int = NONE
+    role: Role = Role.FOLLOWER

@@ -9,31 +9,46 @@ message is in ``follower``, ``candidate`` and ``leader``.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
-from ksched.cluster.etcd.raft import candidate, changer, election, follower, heartbeat, leader, replication
-from ksched.cluster.etcd.raft.changer import Changer
-from ksched.cluster.etcd.raft.conf_change import ConfChange
-from ksched.cluster.etcd.raft.config import RaftConfig
-from ksched.cluster.etcd.raft.configuration import Configuration
-from ksched.cluster.etcd.raft.errors import InvariantViolated, ProposalDropped
+from ksched.cluster.etcd.raft import candidate, election, follower, leader, read_requests, replication
+from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
+from ksched.cluster.etcd.raft.errors import InvariantViolated
 from ksched.cluster.etcd.raft.log import RaftLog
-from ksched.cluster.etcd.raft.logger import Logger
 from ksched.cluster.etcd.raft.messages import (
-    ENTRY_OVERHEAD,
     NONE,
     Entry,
-    EntryType,
     HardState,
     Message,
     MessageType,
     ReadState,
+    Role,
     Snapshot,
-    payload_size,
+    SoftState,
 )
-from ksched.cluster.etcd.raft.read_index import ReadIndexQueue
-from ksched.cluster.etcd.raft.role import Role, SoftState
-from ksched.cluster.etcd.raft.storage import Storage
-from ksched.cluster.etcd.raft.tracker import ProgressTracker
+from ksched.cluster.etcd.raft.progress import ProgressTracker
+from ksched.cluster.etcd.raft.read_requests import ReadIndexQueue
+from ksched.cluster.etcd.raft.storage import MemoryStorage
+
+
+@dataclass(slots=True, frozen=True, kw_only=True)
+class RaftConfig:
+    """Defaults are those of an etcd 3.5 server with its tick of 100 ms. A leader sends heartbeats at every tick.
+
+    An election starts after ``election_tick`` to ``2 * election_tick - 1`` ticks without a leader.
+    ``applied`` is the last entry the state machine already holds at a restart. ``max_size_per_message`` bounds the
+    bytes of one append and of the entries handed out to be applied at once, ``max_inflight_messages`` the appends that
+    may be on their way to a follower.
+    """
+
+    id: int
+    election_tick: int = 10
+    applied: int = 0
+    max_size_per_message: int = 1024 * 1024
+    max_inflight_messages: int = 512
+    check_quorum: bool = True
+    pre_vote: bool = True
+
 
 # Promises: they say that something is in this member's log, or what it voted, and so go out when that is durable.
 _AFTER_SYNC = frozenset({MessageType.APP_RESP, MessageType.VOTE_RESP, MessageType.PRE_VOTE_RESP})
@@ -60,22 +75,17 @@ class Raft:
     """Everything one member knows. Changed by ``step`` and ``tick`` and the calls of ``RawNode`` only.
 
     ``randrange(n)`` draws from 0 to n - 1, once per change of role or term, for the election timeout.
-    ``election_elapsed`` and ``heartbeat_elapsed`` count ticks; see ``RawNode`` for skipping some.
+    ``election_elapsed`` counts ticks.
     """
 
     __slots__ = (
         "_randrange",
         "_step_role",
-        "_uncommitted_size",
         "config",
         "election_elapsed",
-        "heartbeat_elapsed",
         "id",
-        "is_learner",
         "lead",
-        "lead_transferee",
         "log",
-        "logger",
         "messages",
         "messages_after_sync",
         "pending_conf_index",
@@ -89,47 +99,31 @@ class Raft:
         "vote",
     )
 
-    def __init__(self, config: RaftConfig, storage: Storage, randrange: Callable[[int], int], logger: Logger) -> None:
+    def __init__(self, config: RaftConfig, storage: MemoryStorage, randrange: Callable[[int], int]) -> None:
         self.config = config
         self.id = config.id
-        self.logger = logger
         self._randrange = randrange
-        committed_size = config.max_committed_size_per_ready
-        self.log = RaftLog(storage, logger, config.max_size_per_message if committed_size is None else committed_size)
+        self.log = RaftLog(storage)
+        self.tracker = ProgressTracker(config.max_inflight_messages)
         self.term = 0
         self.vote = NONE
         self.lead = NONE
         self.role = Role.FOLLOWER
-        self.is_learner = False
         self.messages: list[Message] = []
         self.messages_after_sync: list[Message] = []
         self.read_states: list[ReadState] = []
         self.reads = ReadIndexQueue()
         self.postponed_reads: list[Message] = []
-        self.lead_transferee = NONE
         # The last conf change in the log may be here; until it is applied no other is taken.
         self.pending_conf_index = 0
-        self._uncommitted_size = 0
         self.election_elapsed = 0
-        self.heartbeat_elapsed = 0
 
         hard_state, configuration = storage.initial_state()
-        self.restore_configuration(configuration)
+        self.tracker.switch(configuration, self.log.last_index())
         self._load(hard_state)
         if config.applied:
-            self.log.applied_to(config.applied, 0)
+            self.log.applied_to(config.applied)
         self.become_follower(self.term, NONE)
-        last_index, last_term = self.log.last_entry()
-        logger.info(
-            "newRaft %x [peers: [%s], term: %d, commit: %d, applied: %d, lastindex: %d, lastterm: %d]",
-            self.id,
-            ",".join(f"{voter:x}" for voter in sorted(self.tracker.configuration.all_voters())),
-            self.term,
-            self.log.committed,
-            self.log.applied,
-            last_index,
-            last_term,
-        )
 
     def _load(self, state: HardState) -> None:
         if state == HardState():
@@ -172,17 +166,13 @@ class Raft:
             self.campaign()
 
     def _tick_leader(self) -> None:
-        self.heartbeat_elapsed += 1
         if self.election_elapsed >= self.config.election_tick:
             self.election_elapsed = 0
             if self.config.check_quorum:
                 leader.check_quorum(self)
                 if self.role is not Role.LEADER:
                     return
-            self.lead_transferee = NONE
-        if self.heartbeat_elapsed >= self.config.heartbeat_tick:
-            self.heartbeat_elapsed = 0
-            heartbeat.broadcast(self)
+        read_requests.broadcast_heartbeat(self)
 
     def campaign(self) -> None:
         kind = election.Campaign.PRE_ELECTION if self.config.pre_vote else election.Campaign.ELECTION
@@ -190,8 +180,7 @@ class Raft:
 
     def promotable(self) -> bool:
         """Whether the member may become leader: a voter of its configuration, with no snapshot half taken."""
-        progress = self.tracker.progress.get(self.id)
-        return progress is not None and not progress.is_learner and self.log.unstable.snapshot is None
+        return self.id in self.tracker.configuration.voters and self.log.unstable.snapshot is None
 
     # Roles
 
@@ -201,12 +190,9 @@ class Raft:
             self.vote = NONE
         self.lead = NONE
         self.election_elapsed = 0
-        self.heartbeat_elapsed = 0
         self.randomized_election_timeout = self.config.election_tick + self._randrange(self.config.election_tick)
-        self.lead_transferee = NONE
         self.tracker.reset(self.id, self.log.last_index())
         self.pending_conf_index = 0
-        self._uncommitted_size = 0
         self.reads = ReadIndexQueue()
 
     def _set_role(self, role: Role) -> None:
@@ -217,7 +203,6 @@ class Raft:
         self._reset(term)
         self.lead = lead
         self._set_role(Role.FOLLOWER)
-        self.logger.info("%x became follower at term %d", self.id, self.term)
 
     def become_pre_candidate(self) -> None:
         """Asks whether it would be elected; its term and vote stay as they are, so no other member's term rises."""
@@ -225,14 +210,12 @@ class Raft:
         self.tracker.votes = {}
         self.lead = NONE
         self._set_role(Role.PRE_CANDIDATE)
-        self.logger.info("%x became pre-candidate at term %d", self.id, self.term)
 
     def become_candidate(self) -> None:
         self._must_not_be(Role.LEADER)
         self._reset(self.term + 1)
         self.vote = self.id
         self._set_role(Role.CANDIDATE)
-        self.logger.info("%x became candidate at term %d", self.id, self.term)
 
     def become_leader(self) -> None:
         self._must_not_be(Role.FOLLOWER)
@@ -246,7 +229,6 @@ class Raft:
         self.pending_conf_index = self.log.last_index()
         # An entry of the own term, without which earlier ones could not be committed.
         self.append([Entry()])
-        self.logger.info("%x became leader at term %d", self.id, self.term)
 
     def _must_not_be(self, role: Role) -> None:
         if self.role is role:
@@ -256,9 +238,6 @@ class Raft:
 
     def step(self, m: Message) -> None:
         """Takes one message. Raises ``ProposalDropped`` for a proposal that goes nowhere."""
-        if m.type is MessageType.STORAGE_APPEND_RESP:
-            self.written(m.term, m.index, m.log_term, m.snapshot)
-            return
         if m.term:
             if m.term > self.term:
                 if self._in_lease(m):
@@ -267,10 +246,7 @@ class Raft:
             elif m.term < self.term:
                 self._meet_lower_term(m)
                 return
-        kind = m.type
-        if kind is MessageType.STORAGE_APPLY_RESP:
-            self.entries_applied(m.entries)
-        elif kind in election.RESPONSE_TO:
+        if m.type in election.RESPONSE_TO:
             election.handle_vote_request(self, m)
         else:
             self._step_role(self, m)
@@ -279,25 +255,12 @@ class Raft:
         """Whether to ignore a candidate because our leader was heard of lately (dissertation, section 4.2.3)."""
         if m.type not in election.RESPONSE_TO or m.context is election.Campaign.TRANSFER:
             return False
-        remaining = self.config.election_tick - self.election_elapsed
-        if not (self.config.check_quorum and self.lead and remaining > 0):
-            return False
-        reason = f": lease is not expired (remaining ticks: {remaining})"
-        election.log_request(self, m, "ignored %s from", reason)
-        return True
+        return self.config.check_quorum and self.lead != NONE and self.election_elapsed < self.config.election_tick
 
     def _meet_higher_term(self, m: Message) -> None:
         # A pre-vote carries the next term, which has not begun. A refusal carries the voter's own.
         if m.type is MessageType.PRE_VOTE or (m.type is MessageType.PRE_VOTE_RESP and not m.reject):
             return
-        self.logger.info(
-            "%x [term: %d] received a %s message with higher term from %x [term: %d]",
-            self.id,
-            self.term,
-            m.type,
-            m.sender,
-            m.term,
-        )
         self.become_follower(m.term, m.sender if m.type in follower.FROM_LEADER else NONE)
 
     def _meet_lower_term(self, m: Message) -> None:
@@ -308,31 +271,12 @@ class Raft:
             self.send(Message(MessageType.APP_RESP, m.sender))
         elif m.type is MessageType.PRE_VOTE:
             # Answered, because a candidate that waits for silent voters might never catch up with their term.
-            election.log_request(self, m, "rejected %s from")
             self.send(Message(MessageType.PRE_VOTE_RESP, m.sender, term=self.term, reject=True))
-        else:
-            self.logger.info(
-                "%x [term: %d] ignored a %s message with lower term from %x [term: %d]",
-                self.id,
-                self.term,
-                m.type,
-                m.sender,
-                m.term,
-            )
 
     # Log
 
-    def append(self, proposed: Sequence[Entry]) -> bool:
-        """Adds entries to the leader's log; False if too much is uncommitted. Empty payloads are never refused."""
-        size = payload_size(proposed)
-        uncommitted = self._uncommitted_size
-        if uncommitted and size and uncommitted + size > self.config.max_uncommitted_size:
-            self.logger.warning(
-                "%x appending new entries to log would exceed uncommitted entry size limit; dropping proposal",
-                self.id,
-            )
-            return False
-        self._uncommitted_size = uncommitted + size
+    def append(self, proposed: Sequence[Entry]) -> None:
+        """Adds entries to the leader's log."""
         term = self.term
         last_index = self.log.last_index()
         entries = [
@@ -342,7 +286,6 @@ class Raft:
         self.log.append(entries)
         # The leader acknowledges to itself like any other, when the entries are durable.
         self.send(Message(MessageType.APP_RESP, self.id, index=last_index + len(entries)))
-        return True
 
     def maybe_commit(self) -> bool:
         """Commits what a quorum has, if that ends in an entry of this term."""
@@ -355,81 +298,24 @@ class Raft:
         """A write that began in ``term`` is durable: the log as far as the entry (index, log_term) if there is one,
         and a snapshot. In a later term the entries may be about to be overwritten by another write, so they do not
         count; a snapshot is committed state and does."""
-        if index:
-            if term == self.term:
-                self.log.unstable.stable_to(index, log_term)
-            else:
-                self.logger.info(
-                    "%x [term: %d] ignored entry appends from a %s message with lower term [term: %d]",
-                    self.id,
-                    self.term,
-                    MessageType.STORAGE_APPEND_RESP,
-                    term,
-                )
+        if index and term == self.term:
+            self.log.unstable.stable_to(index, log_term)
         if snapshot is not None:
             self.log.unstable.snapshot_stable_to(snapshot.index)
-            self._applied_to(snapshot.index, 0)
-
-    def entries_applied(self, entries: Sequence[Entry]) -> None:
-        """Committed entries, in the order they were handed out, are applied."""
-        size = payload_size(entries)
-        self._applied_to(entries[-1].index, size + ENTRY_OVERHEAD * len(entries))
-        # Entries of earlier terms were never counted.
-        self._uncommitted_size = max(0, self._uncommitted_size - size)
-
-    def _applied_to(self, index: int, size: int) -> None:
-        index = max(index, self.log.applied)
-        self.log.applied_to(index, size)
-        configuration = self.tracker.configuration
-        if configuration.auto_leave and index >= self.pending_conf_index and self.role is Role.LEADER:
-            leave = Entry(type=EntryType.CONF_CHANGE_V2, data=ConfChange())
-            try:
-                self.step(Message(MessageType.PROP, entries=[leave]))
-            except ProposalDropped as error:
-                self.logger.debug(
-                    "not initiating automatic transition out of joint configuration %s: %s", configuration, error
-                )
-            else:
-                self.logger.info("initiating automatic transition out of joint configuration %s", configuration)
+            self.log.applied_to(snapshot.index)
 
     # Membership
 
-    def restore_configuration(self, configuration: Configuration) -> None:
-        """Takes over the configuration of a snapshot; nothing is known of its members."""
-        self.tracker = ProgressTracker(self.config.max_inflight_messages, self.config.max_inflight_bytes)
-        changer.restore(self.tracker, configuration, self.log.last_index())
-        self._configuration_changed()
-
     def apply_conf_change(self, change: ConfChange) -> Configuration:
         """Makes a committed change. Raises ``ConfChangeRefused`` if it cannot be made."""
-        single = Changer(self.tracker, self.log.last_index())
-        if change.leaves_joint():
-            changed = single.leave_joint()
-        elif change.enters_joint():
-            changed = single.enter_joint(change.changes, auto_leave=change.leaves_by_itself())
-        else:
-            changed = single.simple(change.changes)
-        self.tracker.switch(*changed)
-        self._configuration_changed()
-        return self.tracker.configuration
-
-    def _configuration_changed(self) -> None:
-        configuration = self.tracker.configuration
-        self.logger.info("%x switched to configuration %s", self.id, configuration)
-        progress = self.tracker.progress.get(self.id)
-        self.is_learner = progress is not None and progress.is_learner
-        if self.role is not Role.LEADER:
-            return
-        if progress is None or self.is_learner:
-            if self.config.step_down_on_removal:
-                self.become_follower(self.term, NONE)
-            return
-        if self.maybe_commit():
-            replication.broadcast_append(self)
-        else:
-            # New members are probed at once, not with the next heartbeat.
-            for member in self.tracker.progress:
-                if member != self.id:
-                    replication.send_append(self, member, even_empty=False)
-        if self.lead_transferee not in configuration.all_voters():
-            self.lead_transferee = NONE
+        configuration = self.tracker.configuration.changed(change.changes)
+        self.tracker.switch(configuration, self.log.last_index())
+        if self.role is Role.LEADER and self.id in configuration.voters:
+            if self.maybe_commit():
+                replication.broadcast_append(self)
+            else:
+                # New members are probed at once, not with the next heartbeat.
+                for member in self.tracker.progress:
+                    if member != self.id:
+                        replication.send_append(self, member, even_empty=False)
+        return configuration

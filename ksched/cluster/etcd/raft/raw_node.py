@@ -3,33 +3,55 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from ksched.cluster.etcd.raft import follower, leader, replication
-from ksched.cluster.etcd.raft.conf_change import ConfChange
-from ksched.cluster.etcd.raft.config import RaftConfig
-from ksched.cluster.etcd.raft.configuration import Configuration
-from ksched.cluster.etcd.raft.errors import InvariantViolated, LocalMessage, PeerNotFound
-from ksched.cluster.etcd.raft.logger import Logger, Silent
+from ksched.cluster.etcd.raft import leader, replication
+from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
+from ksched.cluster.etcd.raft.errors import InvariantViolated, PeerNotFound
 from ksched.cluster.etcd.raft.messages import (
-    LOCAL_APPEND_THREAD,
-    LOCAL_APPLY_THREAD,
-    LOCAL_TYPES,
     RESPONSE_TYPES,
     Entry,
-    EntryType,
     HardState,
     Message,
     MessageType,
+    ReadState,
+    Role,
     Snapshot,
-    encoded_size,
-    is_local_target,
+    SoftState,
 )
-from ksched.cluster.etcd.raft.raft import Raft
-from ksched.cluster.etcd.raft.ready import Ready
-from ksched.cluster.etcd.raft.role import Role, SoftState
-from ksched.cluster.etcd.raft.status import Status
-from ksched.cluster.etcd.raft.storage import Storage
+from ksched.cluster.etcd.raft.raft import Raft, RaftConfig
+from ksched.cluster.etcd.raft.storage import MemoryStorage
+
+
+@dataclass(slots=True)
+class Ready:
+    """One round of work. The order is part of the protocol's safety:
+
+    1. ``messages`` depend on nothing here; they may go out at any time, in parallel with the writes.
+    2. ``hard_state``, ``snapshot`` and ``entries`` are written. A snapshot replaces the log; entries replace those
+       with the same or a higher index. With ``must_sync`` or a snapshot they have to be durable before step 3;
+       without, only the commit index moved, and losing that does no harm.
+    3. ``messages_after_sync`` go out: they promise that what was written will be found again after a crash.
+    4. ``committed_entries`` are applied, after the snapshot if there is one; ``read_states`` are served.
+
+    The snapshot in a SNAP message may be replaced by a newer one, and should be where the configuration has changed
+    since: a follower that is not in the snapshot's configuration does not take it. Whether it arrived is told by
+    ``RawNode.report_snapshot``.
+
+    Then ``RawNode.advance`` is called. Fields without news are None or empty.
+    """
+
+    soft_state: SoftState | None
+    hard_state: HardState | None
+    read_states: Sequence[ReadState]
+    entries: Sequence[Entry]
+    snapshot: Snapshot | None
+    committed_entries: Sequence[Entry]
+    messages: list[Message]
+    messages_after_sync: list[Message]
+    must_sync: bool
+
 
 # Arguments of Raft.written.
 _Written = tuple[int, int, int, Snapshot | None]
@@ -45,7 +67,6 @@ class RawNode:
 
     __slots__ = (
         "_applied_on_advance",
-        "_async",
         "_hard_state",
         "_lead",
         "_role",
@@ -54,15 +75,8 @@ class RawNode:
         "raft",
     )
 
-    def __init__(
-        self,
-        config: RaftConfig,
-        storage: Storage,
-        randrange: Callable[[int], int],
-        logger: Logger | None = None,
-    ) -> None:
-        self.raft = Raft(config, storage, randrange, logger or Silent())
-        self._async = config.async_storage_writes
+    def __init__(self, config: RaftConfig, storage: MemoryStorage, randrange: Callable[[int], int]) -> None:
+        self.raft = Raft(config, storage, randrange)
         # What the last Ready said.
         self._lead = self.raft.lead
         self._role = self.raft.role
@@ -72,55 +86,23 @@ class RawNode:
         self._written_on_advance: _Written | None = None
         self._applied_on_advance: Sequence[Entry] = ()
 
-    # Time
-
     def tick(self) -> None:
         self.raft.tick()
-
-    def ticks_to_timeout(self) -> int | None:
-        """After how many ticks the next timer fires if no message comes; None if none will."""
-        raft, config = self.raft, self.raft.config
-        if raft.role is Role.LEADER:
-            to_heartbeat = config.heartbeat_tick - raft.heartbeat_elapsed
-            return max(1, min(to_heartbeat, config.election_tick - raft.election_elapsed))
-        if not raft.promotable():
-            return None
-        return max(1, raft.randomized_election_timeout - raft.election_elapsed)
-
-    def skip_ticks(self, count: int) -> None:
-        """The same as ``count`` ticks of which none lets a timer fire."""
-        to_timeout = self.ticks_to_timeout()
-        if count < 0 or (to_timeout is not None and count >= to_timeout):
-            raise InvariantViolated(f"cannot skip {count} ticks: a timer fires after {to_timeout}")
-        self.raft.election_elapsed += count
-        if self.raft.role is Role.LEADER:
-            self.raft.heartbeat_elapsed += count
-
-    # Requests
 
     def campaign(self) -> None:
         self.raft.campaign()
 
-    def propose(self, data: Any, size: int = 0) -> None:
-        """Asks for ``data``, of ``size`` encoded bytes, to be written to the log; raises ``ProposalDropped``.
-
-        Silence is no promise: the entry exists when it comes out as committed, which it may never do.
-        """
-        self.propose_all([Entry(data=data, size=size)])
-
     def propose_all(self, entries: Sequence[Entry]) -> None:
-        """Proposes several entries (term and index left open) in one message, all or none."""
+        """Proposes entries (term and index left open) in one message, all or none; raises ``ProposalDropped``.
+
+        Silence is no promise: an entry exists when it comes out as committed, which it may never do. Of several conf
+        changes under way a leader takes one, and commits an empty entry in place of each other.
+        """
         raft = self.raft
         if raft.role is Role.LEADER:
             leader.propose(raft, entries)
         else:
             raft.step(Message(MessageType.PROP, sender=raft.id, entries=entries))
-
-    def propose_conf_change(self, change: ConfChange, *, v1: bool = False) -> None:
-        """Proposes a change of the membership. Of several under way a leader takes one and drops the others: an
-        empty entry is committed in their place. ``v1`` marks the entry as of the older format, for one change."""
-        kind = EntryType.CONF_CHANGE if v1 else EntryType.CONF_CHANGE_V2
-        self.raft.step(Message(MessageType.PROP, entries=[Entry(type=kind, data=change, size=change.size)]))
 
     def apply_conf_change(self, change: ConfChange) -> Configuration:
         """To be called when a conf change comes out as committed; gives the configuration it leads to."""
@@ -130,15 +112,6 @@ class RawNode:
         """Asks from which index on a read is linearizable; the answer comes as a ``ReadState`` with ``context``, or
         never: without a leader, or when messages are lost."""
         self.raft.step(Message(MessageType.READ_INDEX, context=context))
-
-    def transfer_leader(self, transferee: int) -> None:
-        """Asks the leader to hand over to ``transferee``."""
-        self.raft.step(Message(MessageType.TRANSFER_LEADER, sender=transferee))
-
-    def forget_leader(self) -> None:
-        """A follower acts as if it had no leader, so that it grants votes at once."""
-        if self.raft.role is Role.FOLLOWER:
-            follower.forget_leader(self.raft)
 
     def report_unreachable(self, member: int) -> None:
         """The last message to ``member`` was not delivered."""
@@ -152,13 +125,11 @@ class RawNode:
             replication.report_snapshot(self.raft, member, arrived=arrived)
 
     def step(self, m: Message) -> None:
-        """Takes a message from another member, or a response of a local worker. The message is not changed.
+        """Takes a message from another member. The message is not changed.
 
-        Raises ``ProposalDropped``, ``LocalMessage``, ``PeerNotFound``; a network may drop the message then.
+        Raises ``ProposalDropped``, ``PeerNotFound``; a network may drop the message then.
         """
-        if m.type in LOCAL_TYPES and not is_local_target(m.sender):
-            raise LocalMessage
-        if m.type in RESPONSE_TYPES and m.sender not in self.raft.tracker.progress and not is_local_target(m.sender):
+        if m.type in RESPONSE_TYPES and m.sender not in self.raft.tracker.progress:
             raise PeerNotFound
         self.raft.step(m)
 
@@ -172,11 +143,11 @@ class RawNode:
             or raft.messages_after_sync
             or raft.read_states
             or log.unstable.has_next_entries()
-            or log.has_next_committed(allow_unstable=not self._async)
+            or log.has_next_committed()
             or raft.lead != self._lead
             or raft.role is not self._role
             or self._hard_state_changed()
-            or log.unstable.next_snapshot() is not None
+            or log.unstable.snapshot is not None
         )
 
     def ready(self) -> Ready:
@@ -186,37 +157,30 @@ class RawNode:
         raft = self.raft
         unstable = raft.log.unstable
         entries = unstable.next_entries()
-        allow_unstable = not self._async
-        committed = raft.log.next_committed(allow_unstable=allow_unstable)
+        committed = raft.log.next_committed(raft.config.max_size_per_message)
         old = self._hard_state
         ready = Ready(
             soft_state=self._take_soft_state(),
             hard_state=self._take_hard_state(),
             read_states=raft.read_states,
             entries=entries,
-            snapshot=unstable.next_snapshot(),
+            snapshot=unstable.snapshot,
             committed_entries=committed,
             messages=raft.messages,
-            messages_after_sync=raft.messages_after_sync,
+            messages_after_sync=[m for m in raft.messages_after_sync if m.to != raft.id],
             must_sync=bool(entries) or raft.term != old.term or raft.vote != old.vote,
         )
-        written = self._written(ready)
-        if self._async:
-            self._address_workers(ready, written)
-        else:
-            self._keep_steps(ready, written)
+        self._steps_on_advance = [m for m in raft.messages_after_sync if m.to == raft.id]
+        self._written_on_advance = self._written(ready)
+        self._applied_on_advance = committed
         raft.read_states = []
         raft.messages = []
         raft.messages_after_sync = []
         unstable.accept()
-        if committed:
-            raft.log.accept_applying(committed[-1].index, encoded_size(committed), allow_unstable=allow_unstable)
         return ready
 
     def advance(self) -> None:
-        """The work of the last ``Ready`` is done. Not used with asynchronous storage writes."""
-        if self._async:
-            raise InvariantViolated("Advance must not be called when using AsyncStorageWrites")
+        """The work of the last ``Ready`` is done."""
         steps, self._steps_on_advance = self._steps_on_advance, []
         for m in steps:
             self.raft.step(m)
@@ -225,7 +189,7 @@ class RawNode:
             self.raft.written(*written)
         applied, self._applied_on_advance = self._applied_on_advance, ()
         if applied:
-            self.raft.entries_applied(applied)
+            self.raft.log.applied_to(applied[-1].index)
 
     def _hard_state_changed(self) -> bool:
         raft, old = self.raft, self._hard_state
@@ -255,55 +219,3 @@ class RawNode:
             return None
         index, log_term = raft.log.last_entry() if raft.log.unstable.entries else (0, 0)
         return raft.term, index, log_term, ready.snapshot
-
-    def _keep_steps(self, ready: Ready, written: _Written | None) -> None:
-        own = self.raft.id
-        steps = [m for m in ready.messages_after_sync if m.to == own]
-        if steps:
-            ready.messages_after_sync = [m for m in ready.messages_after_sync if m.to != own]
-        self._steps_on_advance = steps
-        self._written_on_advance = written
-        self._applied_on_advance = ready.committed_entries
-
-    def _address_workers(self, ready: Ready, written: _Written | None) -> None:
-        """Turns writes and applies into messages to the workers that do them, with what to send when done."""
-        own = self.raft.id
-        responses = ready.messages_after_sync
-        ready.messages_after_sync = []
-        state = ready.hard_state
-        if responses or ready.entries or state is not None or ready.snapshot is not None:
-            # Behind the leader's acknowledgement to itself, which looks at the entries while they are still at hand.
-            if written is not None:
-                term, index, log_term, snapshot = written
-                durable = Message(MessageType.STORAGE_APPEND_RESP, own, LOCAL_APPEND_THREAD, term, log_term, index)
-                durable.snapshot = snapshot
-                responses.append(durable)
-            append = Message(
-                MessageType.STORAGE_APPEND,
-                LOCAL_APPEND_THREAD,
-                own,
-                entries=ready.entries,
-                snapshot=ready.snapshot,
-                responses=responses,
-            )
-            if state is not None:
-                append.term, append.vote, append.commit = state.term, state.vote, state.commit
-            ready.messages.append(append)
-        entries = ready.committed_entries
-        if entries:
-            applied = Message(MessageType.STORAGE_APPLY_RESP, own, LOCAL_APPLY_THREAD, entries=entries)
-            ready.messages.append(
-                Message(MessageType.STORAGE_APPLY, LOCAL_APPLY_THREAD, own, entries=entries, responses=[applied])
-            )
-
-    def status(self) -> Status:
-        raft = self.raft
-        return Status(
-            id=raft.id,
-            hard_state=raft.hard_state(),
-            soft_state=raft.soft_state(),
-            applied=raft.log.applied,
-            lead_transferee=raft.lead_transferee,
-            configuration=raft.tracker.configuration,
-            progress=raft.tracker.progress if raft.role is Role.LEADER else {},
-        )

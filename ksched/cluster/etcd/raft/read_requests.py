@@ -1,18 +1,69 @@
-"""What a leader does with read index requests (etcd: raft/raft.go)."""
+"""Linearizable reads without a log entry (Ongaro's dissertation, section 6.4; etcd: raft/read_only.go).
+
+A leader notes its commit index when a read arrives and may answer once a quorum has acknowledged a heartbeat sent
+later: then it still was the leader when the read came. Reads are numbered, and a heartbeat carries the number of the
+last one, so one round of heartbeats confirms all reads before it.
+"""
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING
 
-from ksched.cluster.etcd.raft import heartbeat
+from ksched.cluster.etcd.raft.configuration import Configuration
 from ksched.cluster.etcd.raft.messages import NONE, Message, MessageType, ReadState
 
 if TYPE_CHECKING:
     from ksched.cluster.etcd.raft.raft import Raft
 
 
+class ReadIndexQueue:
+    """The reads of one term of leadership that wait for a quorum."""
+
+    __slots__ = ("_acked", "_confirmed", "_waiting")
+
+    def __init__(self) -> None:
+        self._waiting: deque[tuple[Message, int]] = deque()
+        # How many reads were confirmed before the first that waits.
+        self._confirmed = 0
+        # By member: up to which read it has acknowledged.
+        self._acked: dict[int, int] = {}
+
+    def add(self, request: Message, commit: int) -> None:
+        self._waiting.append((request, commit))
+
+    def last_read(self) -> int:
+        """The number of the last read that waits; 0 if none does."""
+        return self._confirmed + len(self._waiting) if self._waiting else 0
+
+    def acknowledge(self, member: int, read: int) -> None:
+        if read > self._acked.get(member, 0):
+            self._acked[member] = read
+
+    def take_confirmed(self, configuration: Configuration) -> list[tuple[Message, int]]:
+        """The reads, with their commit index, that a quorum has now confirmed."""
+        confirmed = configuration.committed_index(self._acked)
+        taken = [self._waiting.popleft() for _ in range(confirmed - self._confirmed)]
+        self._confirmed = max(confirmed, self._confirmed)
+        return taken
+
+
+def broadcast_heartbeat(raft: Raft) -> None:
+    """Sends every member a heartbeat with the number of the last read that waits to be confirmed.
+
+    The commit index is cut to what the follower is known to have: its log may end before it.
+    """
+    last_read = raft.reads.last_read()
+    committed = raft.log.committed
+    for member, progress in raft.tracker.progress.items():
+        if member != raft.id:
+            commit = min(progress.match, committed)
+            raft.send(Message(MessageType.HEARTBEAT, member, commit=commit, context=last_read))
+            progress.sent_commit = commit
+
+
 def handle(raft: Raft, m: Message) -> None:
-    if raft.tracker.configuration.is_single_voter():
+    if len(raft.tracker.configuration.voters) == 1:
         _answer(raft, m, raft.log.committed)
     elif not raft.committed_in_current_term():
         # Until an entry of its own term is committed, a leader does not know how far the cluster has committed.
@@ -31,20 +82,15 @@ def release_postponed(raft: Raft) -> None:
 
 def acknowledge(raft: Raft, member: int, read: int) -> None:
     """``member`` has answered a heartbeat that was sent after the read of this number came."""
-    if raft.config.lease_based_reads:
-        return
     raft.reads.acknowledge(member, read)
     for request, commit in raft.reads.take_confirmed(raft.tracker.configuration):
         _answer(raft, request, commit)
 
 
 def _start(raft: Raft, m: Message) -> None:
-    if raft.config.lease_based_reads:
-        _answer(raft, m, raft.log.committed)
-        return
     raft.reads.add(m, raft.log.committed)
     raft.reads.acknowledge(raft.id, raft.reads.last_read())
-    heartbeat.broadcast(raft)
+    broadcast_heartbeat(raft)
 
 
 def _answer(raft: Raft, request: Message, index: int) -> None:

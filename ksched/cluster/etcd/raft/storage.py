@@ -8,39 +8,17 @@ before the start is still known.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol
 
-from ksched.cluster.etcd.raft.configuration import Configuration
+from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
 from ksched.cluster.etcd.raft.errors import Compacted, InvariantViolated, SnapshotOutOfDate, Unavailable
 from ksched.cluster.etcd.raft.messages import Entry, HardState, Snapshot, limit_size
-from ksched.cluster.etcd.raft.quorum import NO_LIMIT
-
-
-class Storage(Protocol):
-    """What the core needs to read. Indexes are those of the log; ``Compacted`` and ``Unavailable`` are raised for
-    what lies before its start and behind its end."""
-
-    def initial_state(self) -> tuple[HardState, Configuration]: ...
-
-    def first_index(self) -> int: ...
-
-    def last_index(self) -> int: ...
-
-    def term(self, index: int) -> int:
-        """The term of an entry from ``first_index() - 1`` to ``last_index()``."""
-        ...
-
-    def entries(self, low: int, high: int, max_size: int) -> Sequence[Entry]:
-        """Entries of ``[low, high)`` up to ``max_size`` encoded bytes, but at least one."""
-        ...
-
-    def snapshot(self) -> Snapshot:
-        """A snapshot for a follower that is too far behind; ``SnapshotUnavailable`` to be asked again later."""
-        ...
 
 
 class MemoryStorage:
-    """The log in memory. Give it what survived a crash by the same calls that filled it before."""
+    """The log in memory. Give it what survived a crash by the same calls that filled it before.
+
+    ``Compacted`` and ``Unavailable`` are raised for what lies before its start and behind its end.
+    """
 
     __slots__ = ("_entries", "_hard_state", "_snapshot", "_start_index", "_start_term")
 
@@ -73,6 +51,7 @@ class MemoryStorage:
         return self._start_term
 
     def entries(self, low: int, high: int, max_size: int = NO_LIMIT) -> Sequence[Entry]:
+        """Entries of ``[low, high)`` up to ``max_size`` encoded bytes, but at least one."""
         first = self._start_index + 1
         if low < first:
             raise Compacted
@@ -81,6 +60,7 @@ class MemoryStorage:
         return limit_size(self._entries[low - first : high - first], max_size)
 
     def snapshot(self) -> Snapshot:
+        """A snapshot for a follower that is too far behind."""
         return self._snapshot
 
     def set_hard_state(self, state: HardState) -> None:

@@ -181,7 +181,7 @@ class RandomCluster:
     def _propose(self) -> None:
         self.proposed += 1
         with contextlib.suppress(ProposalDropped):
-            self.members[self._any_member()].node.propose(self.proposed, size=20)
+            self.members[self._any_member()].node.propose_all([Entry(data=self.proposed, size=20)])
 
     def _read(self) -> None:
         self.members[self._any_member()].node.read_index(self.proposed)
@@ -211,9 +211,6 @@ class RandomCluster:
         kind = self.random.choice(
             [ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE, ConfChangeType.ADD_LEARNER_NODE]
         )
-        changes = [ConfChangeSingle(kind, id)]
-        if self.random.random() < 0.3:
-            changes.append(ConfChangeSingle(ConfChangeType.ADD_NODE, self.random.randrange(1, 6)))
         leaders = [m for m in self.members.values() if m.node.raft.role is Role.LEADER]
         if not leaders:
             return
@@ -221,11 +218,12 @@ class RandomCluster:
         # Never the last two: the rest of the test wants a cluster.
         if kind is not ConfChangeType.ADD_NODE and len(voters - {id}) < 2:
             return
-        for change in changes:
-            if change.member not in self.members:
-                self._start(change.member, Disk(MemoryStorage(self.configuration)))
+        if id not in self.members:
+            self._start(id, Disk(MemoryStorage(self.configuration)))
+        change = ConfChange((ConfChangeSingle(kind, id),))
+        entry = Entry(type=EntryType.CONF_CHANGE_V2, data=change, size=change.size)
         with contextlib.suppress(ProposalDropped):
-            self.random.choice(leaders).node.propose_conf_change(ConfChange(tuple(changes)))
+            self.random.choice(leaders).node.propose_all([entry])
 
     def _work(self) -> None:
         id = self._any_member()
@@ -304,8 +302,6 @@ class RandomCluster:
         if not leaders:
             return False
         newest = max(leaders, key=lambda m: m.node.raft.term)
-        if newest.configuration.joint:
-            return False
         # Members the newest leader does not know are not told anything any more.
         taking_part = [self.members[id] for id in sorted(newest.configuration.members())]
         last = newest.node.raft.log.last_index()

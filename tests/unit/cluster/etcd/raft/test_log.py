@@ -4,7 +4,6 @@ import pytest
 
 from ksched.cluster.etcd.raft import Compacted, Entry, InvariantViolated, MemoryStorage, Snapshot, SnapshotOutOfDate
 from ksched.cluster.etcd.raft.log import RaftLog
-from ksched.cluster.etcd.raft.logger import Silent
 from ksched.cluster.etcd.raft.messages import ENTRY_OVERHEAD
 
 
@@ -15,7 +14,7 @@ def entries(first: int, *terms: int) -> list[Entry]:
 def log_with(stored: list[Entry], unstable: list[Entry]) -> RaftLog:
     storage = MemoryStorage()
     storage.append(stored)
-    log = RaftLog(storage, Silent())
+    log = RaftLog(storage)
     if unstable:
         log.append(unstable)
     return log
@@ -83,14 +82,11 @@ def test_a_finished_write_counts_only_for_the_entries_that_were_written() -> Non
 def test_what_is_being_applied_is_bounded() -> None:
     storage = MemoryStorage()
     storage.append(entries(1, 1, 1, 1))
-    log = RaftLog(storage, Silent(), max_applying_size=2 * (10 + ENTRY_OVERHEAD))
+    log, two = RaftLog(storage), 2 * (10 + ENTRY_OVERHEAD)
     log.commit_to(3)
-    first = log.next_committed(allow_unstable=True)
-    assert len(first) == 2
-    log.accept_applying(2, 2 * (10 + ENTRY_OVERHEAD), allow_unstable=True)
-    assert not log.has_next_committed(allow_unstable=True)
-    log.applied_to(2, 2 * (10 + ENTRY_OVERHEAD))
-    assert [entry.index for entry in log.next_committed(allow_unstable=True)] == [3]
+    assert len(log.next_committed(two)) == 2
+    log.applied_to(2)
+    assert [entry.index for entry in log.next_committed(two)] == [3]
 
 
 def test_a_compacted_log_still_knows_the_term_before_its_start() -> None:

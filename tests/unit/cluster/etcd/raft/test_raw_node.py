@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import pytest
 
 from ksched.cluster.etcd.raft import (
@@ -11,9 +9,9 @@ from ksched.cluster.etcd.raft import (
     ConfChangeType,
     Configuration,
     Entry,
+    EntryType,
     HardState,
     InvariantViolated,
-    LocalMessage,
     MemoryStorage,
     Message,
     MessageType,
@@ -25,7 +23,6 @@ from ksched.cluster.etcd.raft import (
     Role,
     Snapshot,
 )
-from ksched.errors import InputError
 
 from .members import Members
 
@@ -33,8 +30,8 @@ from .members import Members
 def test_what_is_proposed_anywhere_is_applied_everywhere_in_one_order() -> None:
     members = Members(3)
     members.elect(1)
-    members[1].propose("a")
-    members[2].propose("b")
+    members[1].propose_all([Entry(data="a")])
+    members[2].propose_all([Entry(data="b")])
     members[1].propose_all([Entry(data="c"), Entry(data="d")])
     members.stabilize()
     assert sorted(members.data(1)) == ["a", "b", "c", "d"]
@@ -44,7 +41,7 @@ def test_what_is_proposed_anywhere_is_applied_everywhere_in_one_order() -> None:
 def test_entries_are_shared_not_copied() -> None:
     members = Members(3)
     members.elect(1)
-    members[1].propose(["payload"])
+    members[1].propose_all([Entry(data=["payload"])])
     members.stabilize()
     assert members.applied[1][-1] is members.applied[2][-1] is members.applied[3][-1]
 
@@ -52,7 +49,7 @@ def test_entries_are_shared_not_copied() -> None:
 def test_promises_wait_for_the_disk_and_appends_do_not() -> None:
     members = Members(3)
     members.elect(1)
-    members[1].propose("a")
+    members[1].propose_all([Entry(data="a")])
     ready = members[1].ready()
     assert ready.must_sync
     assert [m.type for m in ready.messages] == [MessageType.APP, MessageType.APP]
@@ -72,7 +69,7 @@ def test_a_leader_counts_itself_only_when_its_own_write_is_done() -> None:
     assert members[1].raft.role is Role.CANDIDATE
     members[1].advance()
     assert members[1].raft.role is Role.LEADER
-    members[1].propose("a")
+    members[1].propose_all([Entry(data="a")])
     ready = members[1].ready()
     members.storage[1].append(ready.entries)
     assert members[1].raft.log.committed == 0
@@ -87,7 +84,7 @@ def test_a_vote_must_be_synced_and_a_commit_index_need_not() -> None:
     assert vote.hard_state == HardState(term=1, vote=1, commit=0)
     assert vote.must_sync
     members.stabilize()
-    members[1].propose("a")
+    members[1].propose_all([Entry(data="a")])
     members.passes = lambda m: m.commit < 2
     members.stabilize()
     members[2].step(Message(MessageType.HEARTBEAT, 2, 1, term=1, commit=2))
@@ -125,11 +122,11 @@ def test_a_follower_overwrites_what_a_new_leader_does_not_have() -> None:
     members = Members(3)
     members.elect(1)
     members.passes = lambda m: False
-    members[1].propose("lost")
+    members[1].propose_all([Entry(data="lost")])
     members.stabilize()
     members.passes = lambda m: 1 not in (m.sender, m.to)
     members.elect(2)
-    members[2].propose("kept")
+    members[2].propose_all([Entry(data="kept")])
     members.stabilize()
     members.passes = lambda m: True
     members[2].tick()
@@ -146,7 +143,7 @@ def test_a_leader_without_a_quorum_steps_down_and_keeps_nothing_from_being_propo
         members.stabilize()
     assert members[1].raft.role is not Role.LEADER
     with pytest.raises(ProposalDropped):
-        members[1].propose("a")
+        members[1].propose_all([Entry(data="a")])
 
 
 def test_a_member_that_was_cut_off_disturbs_nobody_with_pre_vote() -> None:
@@ -164,22 +161,6 @@ def test_a_member_that_was_cut_off_disturbs_nobody_with_pre_vote() -> None:
         members.stabilize()
     assert members[1].raft.role is Role.LEADER
     assert members[3].raft.lead == 1
-
-
-def test_leadership_is_handed_over_to_a_follower_once_it_has_everything() -> None:
-    members = Members(3, check_quorum=True)
-    members.elect(1)
-    members.passes = lambda m: m.to != 2
-    members[1].propose("a")
-    members.stabilize()
-    members.passes = lambda m: True
-    members[1].transfer_leader(2)
-    with pytest.raises(ProposalDropped):
-        members[1].propose("while it moves")
-    members[1].tick()
-    members.stabilize()
-    assert members[2].raft.role is Role.LEADER
-    assert members.data(2) == ["a"]
 
 
 def test_a_read_is_answered_when_a_quorum_has_confirmed_the_leader() -> None:
@@ -232,29 +213,22 @@ def test_a_read_before_the_first_commit_of_a_term_waits_for_it() -> None:
     assert members.reads[1] == [ReadState(1, "early")]
 
 
-def test_lease_based_reads_ask_nobody() -> None:
-    members = Members(3, check_quorum=True, lease_based_reads=True)
-    members.elect(1)
-    members[1].read_index("quick")
-    assert members[1].ready().read_states == [ReadState(1, "quick")]
-
-
 def test_a_follower_behind_the_compacted_log_gets_a_snapshot() -> None:
     members = Members(3)
     members.elect(1)
     members.passes = lambda m: m.to != 3
     for number in range(5):
-        members[1].propose(number)
+        members[1].propose_all([Entry(data=number)])
     members.stabilize()
-    applied = members[1].status().applied
+    applied = members[1].raft.log.applied
     members.storage[1].save_snapshot(Snapshot(applied, 1, members.configuration, "state"))
     members.storage[1].compact(applied)
     members.passes = lambda m: True
     members[1].tick()
     members.stabilize()
     assert members.storage[3].snapshot().data == "state"
-    assert members[3].status().applied == applied
-    members[1].propose("after")
+    assert members[3].raft.log.applied == applied
+    members[1].propose_all([Entry(data="after")])
     members.stabilize()
     assert members.data(3) == ["after"]
 
@@ -263,19 +237,9 @@ def test_at_most_so_many_appends_are_on_their_way() -> None:
     members = Members(2, max_inflight_messages=2)
     members.elect(1)
     for number in range(5):
-        members[1].propose(number)
+        members[1].propose_all([Entry(data=number)])
     appends = [m for m in members[1].ready().messages if m.type is MessageType.APP and m.entries]
     assert [m.entries[0].data for m in appends] == [0, 1]
-
-
-def test_too_much_uncommitted_is_refused_until_it_is_applied() -> None:
-    members = Members(2, max_uncommitted_size=100)
-    members.elect(1)
-    members[1].propose("first may be of any size", size=150)
-    with pytest.raises(ProposalDropped):
-        members[1].propose("second", size=1)
-    members.stabilize()
-    members[1].propose("third", size=1)
 
 
 def test_members_are_added_as_learners_promoted_and_removed() -> None:
@@ -283,61 +247,44 @@ def test_members_are_added_as_learners_promoted_and_removed() -> None:
     members.elect(1)
 
     def change(kind: ConfChangeType, member: int) -> None:
-        members[1].propose_conf_change(ConfChange((ConfChangeSingle(kind, member),)), v1=True)
+        members[1].propose_all(
+            [Entry(type=EntryType.CONF_CHANGE_V2, data=ConfChange((ConfChangeSingle(kind, member),)))]
+        )
         members.stabilize()
 
     change(ConfChangeType.ADD_LEARNER_NODE, 4)
-    assert members[2].status().configuration == Configuration(frozenset({1, 2, 3}), learners=frozenset({4}))
+    assert members[2].raft.tracker.configuration == Configuration(frozenset({1, 2, 3}), learners=frozenset({4}))
     change(ConfChangeType.ADD_NODE, 4)
-    assert members[2].status().configuration == Configuration(frozenset({1, 2, 3, 4}))
+    assert members[2].raft.tracker.configuration == Configuration(frozenset({1, 2, 3, 4}))
     change(ConfChangeType.REMOVE_NODE, 3)
-    assert members[2].status().configuration == Configuration(frozenset({1, 2, 4}))
+    assert members[2].raft.tracker.configuration == Configuration(frozenset({1, 2, 4}))
 
 
 def test_a_change_that_would_remove_all_voters_is_refused_and_changes_nothing() -> None:
     members = Members(1)
     with pytest.raises(ConfChangeRefused, match="removed all voters"):
         members[1].apply_conf_change(ConfChange((ConfChangeSingle(ConfChangeType.REMOVE_NODE, 1),)))
-    assert members[1].status().configuration == members.configuration
+    assert members[1].raft.tracker.configuration == members.configuration
 
 
 def test_a_second_change_before_the_first_is_applied_becomes_an_empty_entry() -> None:
     members = Members(3)
     members.elect(1)
     for member in (4, 5):
-        members[1].propose_conf_change(ConfChange((ConfChangeSingle(ConfChangeType.ADD_LEARNER_NODE, member),)))
+        members[1].propose_all(
+            [
+                Entry(
+                    type=EntryType.CONF_CHANGE_V2,
+                    data=ConfChange((ConfChangeSingle(ConfChangeType.ADD_LEARNER_NODE, member),)),
+                )
+            ]
+        )
     members.stabilize()
-    assert members[1].status().configuration.learners == frozenset({4})
-
-
-@pytest.mark.parametrize("id", [1, 2])
-def test_skipped_ticks_are_ticks(id: int) -> None:
-    stepped, skipped = (Members(3, heartbeat_tick=3, election_tick=10) for _ in range(2))
-    for members in (stepped, skipped):
-        members.elect(1)
-    ticks = stepped[id].ticks_to_timeout()
-    assert ticks is not None
-    for _ in range(ticks - 1):
-        stepped[id].tick()
-    skipped[id].skip_ticks(ticks - 1)
-    assert not stepped[id].has_ready()
-    with pytest.raises(InvariantViolated):
-        skipped[id].skip_ticks(1)
-    for members in (stepped, skipped):
-        members[id].tick()
-    assert stepped[id].ready() == skipped[id].ready()
-
-
-def test_a_member_that_cannot_lead_has_no_timer() -> None:
-    node = RawNode(RaftConfig(id=9), MemoryStorage(Configuration(voters=frozenset({1}))), lambda n: 0)
-    assert node.ticks_to_timeout() is None
-    node.skip_ticks(1000)
+    assert members[1].raft.tracker.configuration.learners == frozenset({4})
 
 
 def test_messages_that_do_not_belong_are_refused() -> None:
     members = Members(3)
-    with pytest.raises(LocalMessage):
-        members[1].step(Message(MessageType.STORAGE_APPLY_RESP, 1, 2, entries=[Entry(1, 1)]))
     with pytest.raises(PeerNotFound):
         members[1].step(Message(MessageType.APP_RESP, 1, 9, term=1))
 
@@ -348,20 +295,3 @@ def test_a_ready_must_be_finished_before_the_next() -> None:
     members[1].ready()
     with pytest.raises(InvariantViolated):
         members[1].ready()
-
-
-@pytest.mark.parametrize(
-    "config",
-    [
-        {"id": 0},
-        {"id": 1, "heartbeat_tick": 0},
-        {"id": 1, "election_tick": 1},
-        {"id": 1, "max_inflight_messages": 0},
-        {"id": 1, "max_inflight_bytes": 5},
-        {"id": 1, "check_quorum": False, "lease_based_reads": True},
-    ],
-)
-def test_a_configuration_that_cannot_work_is_an_input_error(config: dict[str, int]) -> None:
-    make: Callable[..., RaftConfig] = RaftConfig
-    with pytest.raises(InputError, match="raft\\."):
-        make(**config)

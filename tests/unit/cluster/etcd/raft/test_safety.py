@@ -7,7 +7,16 @@ from dataclasses import replace
 
 import pytest
 
-from ksched.cluster.etcd.raft import Entry, HardState, InvariantViolated, Message, RawNode, Ready, election, quorum
+from ksched.cluster.etcd.raft import (
+    Configuration,
+    Entry,
+    HardState,
+    InvariantViolated,
+    Message,
+    RawNode,
+    Ready,
+    election,
+)
 from ksched.cluster.etcd.raft.log import RaftLog
 from ksched.cluster.etcd.raft.raft import Raft
 
@@ -107,7 +116,7 @@ def _do_not_look_at_the_previous_entry(patch: pytest.MonkeyPatch) -> None:
 
 
 def _commit_what_one_member_has(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(quorum, "committed_index", lambda voters, acked: max(acked.get(voter, 0) for voter in voters))
+    patch.setattr(Configuration, "committed_index", lambda self, acked: max(acked.get(id, 0) for id in self.voters))
 
 
 @pytest.mark.parametrize(
