@@ -6,8 +6,8 @@ already attached.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import NamedTuple, Protocol
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
 import numpy as np
 
@@ -26,11 +26,8 @@ class Attached(NamedTuple):
     name: str
 
 
-class Resolver(Protocol):
-    """A mapping from a volume use and a node's migrated plugins to the attached volume, or None."""
-
-    def __call__(self, use: VolumeUse, objects: Listers, node: CSINode | None) -> Attached | None: ...
-
+Resolver = Callable[[VolumeUse, Listers, CSINode | None], Attached | None]
+"""Returns the volume that a use attaches to a node with this CSINode, if any."""
 
 _RESOLVED_BY: tuple[type[KubeObject], ...] = (PersistentVolumeClaim, PersistentVolume, StorageClass, CSINode)
 

@@ -42,7 +42,7 @@ def not_found(kind: str, name: str) -> str:
 
 def not_owned(claim: PersistentVolumeClaim, pod: PodView) -> str | None:
     """Return why the pod does not own an ephemeral volume's claim, or None (upstream: VolumeIsForPod)."""
-    owner = next((ref for ref in claim.metadata.owner_references if ref.controller), None)
+    owner = claim.metadata.controller
     if owner is not None and owner.uid == pod.uid:
         return None
     return f"PVC {claim.namespace}/{claim.name} was not created for pod {pod.namespace}/{pod.name} (pod is not owner)"

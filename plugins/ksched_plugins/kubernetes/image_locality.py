@@ -55,7 +55,7 @@ class ImageLocality:
     @staticmethod
     def _worth(nodes: NodeView, image: str) -> int:
         state = nodes.image(image)
-        if state is None or not nodes.total_nodes:
+        if not nodes.total_nodes:
             return 0
         return int(float(state.size) * (state.num_nodes / nodes.total_nodes))
 

@@ -21,7 +21,7 @@ from ksched.framework.events import NODE, POD
 from ksched.objects import Node, Pod
 from ksched.tables import (
     AffinityTerm,
-    Domains,
+    Memo,
     Namespaces,
     NodeView,
     PodSelector,
@@ -41,7 +41,6 @@ REASON_ANTI_AFFINITY = "node(s) didn't match pod anti-affinity rules"
 REASON_EXISTING = "node(s) didn't satisfy existing pods anti-affinity rules"
 
 MAX_SCORE = 100
-_INCOMING_CACHE = 1 << 12
 
 
 class InterPodAffinityArgs(PluginArgs):
@@ -58,7 +57,6 @@ class InterPodAffinityArgs(PluginArgs):
 class Incoming:
     """The incoming pod's terms as selectors of placed pods, each with its topology key."""
 
-    terms: PodTerms
     near: PodSelector | None
     """Pods that all required affinity terms match: a pod counts for one term only if it matches them all."""
     near_keys: tuple[str, ...]
@@ -76,7 +74,7 @@ class InterPodAffinity:
         self._has_hints = features.scheduler_queueing_hints
         self._hard_weight = args.hard_pod_affinity_weight
         self._ignore_existing = args.ignore_preferred_terms_of_existing_pods
-        self._incoming: dict[PodTerms, tuple[int, Incoming]] = {}
+        self._incoming: Memo[PodTerms, tuple[int, Incoming]] = Memo()
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         """Retry on pod additions and deletions, new nodes and label changes; v1.30 has no hints."""
@@ -114,7 +112,8 @@ class InterPodAffinity:
         if not nodes.any_terms:
             return Status.skip()
         existing = nodes.existing_terms(TermKind.REQUIRED_ANTI, pod)
-        return None if any(_in_a_domain(column, nodes) for column in existing) else Status.skip()
+        in_a_domain = (column.total > _terms_per_domain(column, nodes)[0] for column in existing)
+        return None if any(in_a_domain) else Status.skip()
 
     def add_pod(self, cycle: Cycle, pod: PodView, other: PodView, node_name: str) -> None:
         """Do nothing: Filter counts in the table, which simulations update."""
@@ -125,19 +124,16 @@ class InterPodAffinity:
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject]:
         """Report one reason per node: affinity (unresolvable), anti-affinity, then placed pods' anti-affinity."""
         incoming = self._compiled(pod, nodes.namespaces)
-        masks: list[BoolArray] = []
         rejects: list[Reject] = []
         if incoming.near is not None:
-            masks.append(self._not_near(incoming, pod, nodes))
-            rejects.append(Reject(masks[0], REASON_AFFINITY, resolvable=False))
-        forbidden = (
-            (self._apart(incoming, nodes), REASON_ANTI_AFFINITY),
-            (self._unwanted(pod, nodes), REASON_EXISTING),
-        )
-        for banned, reason in forbidden:
-            mask = banned.mask(unless=masks)
-            if mask is not None:
-                masks.append(mask)
+            rejects.append(Reject(self._not_near(incoming, pod, nodes), REASON_AFFINITY, resolvable=False))
+        apart = [(key, nodes.pods_per_domain(selector, nodes.domains(key))) for key, selector in incoming.apart]
+        unwanted = [
+            (column.term.topology_key, _terms_per_domain(column, nodes))
+            for column in nodes.existing_terms(TermKind.REQUIRED_ANTI, pod)
+        ]
+        for counts, reason in ((apart, REASON_ANTI_AFFINITY), (unwanted, REASON_EXISTING)):
+            if (mask := _banned(counts, nodes, unless=rejects)) is not None:
                 rejects.append(Reject(mask, reason))
         return rejects
 
@@ -162,27 +158,12 @@ class InterPodAffinity:
                 remedies.append(f"required pod anti-affinity: {matches} in {key}={labels[key]} keeps the pod away{old}")
         for column in node.existing_terms(TermKind.REQUIRED_ANTI, pod):
             key = column.term.topology_key
-            domains = node.domains(key)
-            domain = int(node.of_rows(domains.ids)[0])
-            if domain and node.terms_per_domain(column, domains)[domain]:
+            domain = int(node.of_rows(node.domains(key).ids)[0])
+            if domain and _terms_per_domain(column, node)[domain]:
                 others = _neighbours(cycle.cluster, key, labels[key])
                 matches = first(other for other in others if column.term in terms_of(other).required_anti)
                 remedies.append(f"the required anti-affinity of {matches} in {key}={labels[key]} keeps the pod away")
         return remedies
-
-    def _apart(self, incoming: Incoming, nodes: NodeView) -> _Banned:
-        banned = _Banned(nodes)
-        for key, selector in incoming.apart:
-            domains = nodes.domains(key)
-            banned.add(domains, nodes.pods_per_domain(selector, domains))
-        return banned
-
-    def _unwanted(self, pod: PodView, nodes: NodeView) -> _Banned:
-        banned = _Banned(nodes)
-        for column in nodes.existing_terms(TermKind.REQUIRED_ANTI, pod):
-            domains = nodes.domains(column.term.topology_key)
-            banned.add(domains, nodes.terms_per_domain(column, domains))
-        return banned
 
     def _not_near(self, incoming: Incoming, pod: PodView, nodes: NodeView) -> BoolArray:
         """Return the nodes that lack a key or whose domain has no pod matching all terms."""
@@ -220,8 +201,7 @@ class InterPodAffinity:
             for key, selector, weight in self._compiled(pod, cluster.namespaces).preferred:
                 _add(points, key, weight, cluster.pods_per_domain(selector, cluster.domains(key)))
         for column, weight in self._existing(pod, cluster):
-            key = column.term.topology_key
-            _add(points, key, weight, cluster.terms_per_domain(column, cluster.domains(key)))
+            _add(points, column.term.topology_key, weight, _terms_per_domain(column, cluster))
         if not points:
             return Status.skip()
         cycle.state[self.name] = points
@@ -261,10 +241,7 @@ class InterPodAffinity:
         terms = terms_of(pod)
         found = self._incoming.get(terms)
         if found is None or found[0] != namespaces.version:
-            found = (namespaces.version, _compile(terms, namespaces))
-            if len(self._incoming) >= _INCOMING_CACHE:
-                self._incoming.clear()
-            self._incoming[terms] = found
+            found = self._incoming[terms] = (namespaces.version, _compile(terms, namespaces))
         return found[1]
 
 
@@ -283,41 +260,35 @@ def _matching(selector: PodSelector, pods: Iterable[PodView]) -> Iterator[PodVie
     return (pod for pod in pods if selector.matches(pod.namespace, pod.labels, pod.terminating))
 
 
-class _Banned:
-    """The nodes in domains with a conflicting pod, computed in one pass per topology key."""
+def _terms_per_domain(column: TermColumn, nodes: NodeView) -> Int64Array:
+    return nodes.terms_per_domain(column, nodes.domains(column.term.topology_key))
 
-    def __init__(self, nodes: NodeView) -> None:
-        self._nodes = nodes
-        self._by_domains: dict[Domains, Int64Array] = {}
 
-    def add(self, domains: Domains, pods: Int64Array) -> None:
-        """Count ``pods`` int64[domains.size]; those on nodes in no domain do not count."""
-        before = self._by_domains.get(domains)
-        self._by_domains[domains] = pods if before is None else before + pods
+def _banned(counts: Iterable[tuple[str, Int64Array]], nodes: NodeView, *, unless: Sequence[Reject]) -> BoolArray | None:
+    """Return the rows, other than those of ``unless``, in domains with a conflicting pod; None if there are none.
 
-    def mask(self, *, unless: Sequence[BoolArray]) -> BoolArray | None:
-        """Return the view's banned rows except those in ``unless``, bool[n]; None if there are none."""
-        total: BoolArray | None = None
-        for domains, pods in self._by_domains.items():
-            banned = pods > 0
-            banned[0] = False
-            if banned.any():
-                banned_rows = banned[self._nodes.of_rows(domains.ids)]
-                total = banned_rows if total is None else total | banned_rows
-        if total is None:
-            return None
-        for mask in unless:
-            total = total & ~mask
-        return total if total.any() else None
+    ``counts`` are topology keys, each with such pods per domain. The nodes are visited once per key.
+    """
+    by_key: dict[str, Int64Array] = {}
+    for key, pods in counts:
+        by_key[key] = by_key[key] + pods if key in by_key else pods
+    total: BoolArray | None = None
+    for key, pods in by_key.items():
+        banned = pods > 0
+        banned[0] = False  # the nodes in no domain
+        if banned.any():
+            rows = banned[nodes.of_rows(nodes.domains(key).ids)]
+            total = rows if total is None else total | rows
+    if total is None:
+        return None
+    for earlier in unless:
+        total = total & ~earlier.mask
+    return total if total.any() else None
 
 
 def _compile(terms: PodTerms, namespaces: Namespaces) -> Incoming:
-    near = None
-    if terms.required:
-        near = _selector(terms.required, namespaces)
     return Incoming(
-        terms,
-        near,
+        _selector(terms.required, namespaces) if terms.required else None,
         tuple(dict.fromkeys(term.topology_key for term in terms.required)),
         tuple((term.topology_key, _selector((term,), namespaces)) for term in terms.required_anti),
         tuple((term.topology_key, _selector((term,), namespaces), weight) for term, weight in terms.preferred),
@@ -332,12 +303,6 @@ def _selector(terms: Sequence[AffinityTerm], namespaces: Namespaces) -> PodSelec
         if selected is not None:
             common = selected if common is None else common & selected
     return PodSelector((term.matcher for term in terms), common, terminating=True)
-
-
-def _in_a_domain(column: TermColumn, nodes: NodeView) -> bool:
-    """Return whether a pod with the term is on a node that has the term's topology key."""
-    domains = nodes.domains(column.term.topology_key)
-    return bool(column.total > nodes.terms_per_domain(column, domains)[0])
 
 
 def _add(points: dict[str, Int64Array], key: str, weight: int, counts: Int64Array) -> None:

@@ -28,8 +28,8 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array
 from ksched_plugins.kubernetes.node_selection import (
     has,
-    labels_match,
     named_nodes,
+    selected_by,
     selector_matches,
     term_matches,
     unmatched,
@@ -98,11 +98,7 @@ class NodeAffinity:
         if self._added_required is not None:
             enforced = selector_matches(self._added_required, nodes)
             rejects.append(Reject(~enforced, REASON_ENFORCED, resolvable=False))
-        matching = labels_match(pod.spec.node_selector, nodes)
-        required = pod.spec.required_nodes
-        if required is not None:
-            matching &= selector_matches(required, nodes)
-        rejects.append(Reject(enforced & ~matching, REASON_POD, resolvable=False))
+        rejects.append(Reject(enforced & ~selected_by(pod.spec, nodes), REASON_POD, resolvable=False))
         return rejects
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
@@ -137,11 +133,10 @@ class NodeAffinity:
         return self._matches(pod, new) and (old is None or not self._matches(pod, old))
 
     def _matches(self, pod: PodView, node: Node) -> bool:
-        labels, name = node.metadata.labels, node.metadata.name or ""
-        if any(labels.get(key) != value for key, value in pod.spec.node_selector.items()):
-            return False
-        required = (self._added_required, pod.spec.required_nodes)
-        return all(rule is None or node_selector_matches(rule, labels, name) for rule in required)
+        added = self._added_required
+        return pod.spec.selects(node) and (
+            added is None or node_selector_matches(added, node.metadata.labels, node.name)
+        )
 
     def _preferred(self, pod: PodView) -> tuple[PreferredSchedulingTerm, ...]:
         rules = _rules(pod)

@@ -5,7 +5,7 @@ The default selector follows DefaultSelector in pkg/scheduler/framework/plugins/
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from ksched.framework.listers import Listers
@@ -69,28 +69,20 @@ def compile_constraints(
     selector: LabelSelectorMatcher | None = None,
 ) -> tuple[Constraint, ...]:
     """Return the constraints with ``whenUnsatisfiable: action``; ``selector`` replaces theirs (defaults have none)."""
-    return tuple(_compiled(constraints, action, pod, selector))
+    applying = (constraint for constraint in constraints if constraint.when_unsatisfiable == action)
+    return tuple(_compiled(one, selector or selector_of(one, pod.labels), pod) for one in applying)
 
 
-def _compiled(
-    constraints: Iterable[TopologySpreadConstraint], action: str, pod: PodView, selector: LabelSelectorMatcher | None
-) -> Iterator[Constraint]:
-    for constraint in constraints:
-        if constraint.when_unsatisfiable != action:
-            continue
-        matcher = selector or selector_of(constraint, pod.labels)
-        counted = None
-        if not matcher.empty:
-            counted = PodSelector((matcher,), frozenset((pod.namespace,)), terminating=False)
-        yield Constraint(
-            key=constraint.topology_key or "",
-            max_skew=constraint.max_skew or 0,
-            min_domains=1 if constraint.min_domains is None else constraint.min_domains,
-            counted=counted,
-            self_match=int(matcher.matches(pod.labels)),
-            honor_affinity=(constraint.node_affinity_policy or HONOR) == HONOR,
-            honor_taints=(constraint.node_taints_policy or IGNORE) == HONOR,
-        )
+def _compiled(constraint: TopologySpreadConstraint, matcher: LabelSelectorMatcher, pod: PodView) -> Constraint:
+    return Constraint(
+        key=constraint.topology_key or "",
+        max_skew=constraint.max_skew or 0,
+        min_domains=1 if constraint.min_domains is None else constraint.min_domains,
+        counted=None if matcher.empty else PodSelector((matcher,), frozenset((pod.namespace,)), terminating=False),
+        self_match=int(matcher.matches(pod.labels)),
+        honor_affinity=(constraint.node_affinity_policy or HONOR) == HONOR,
+        honor_taints=(constraint.node_taints_policy or IGNORE) == HONOR,
+    )
 
 
 def selector_of(constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> LabelSelectorMatcher:

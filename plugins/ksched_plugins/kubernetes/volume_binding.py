@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntFlag
+from functools import partial
 
 import numpy as np
 from pydantic import NonNegativeInt
@@ -57,6 +58,7 @@ from ksched_plugins.kubernetes.volume_matching import (
     admits,
     affinity_of,
     claimed_by,
+    per_label_set,
     shape,
 )
 from ksched_plugins.kubernetes.volume_provisioning import Provisioning, Verdict
@@ -165,12 +167,7 @@ class _Waiting:
         """Return each node's _Conflict, int64[n]; computed once per distinct combination of relevant labels."""
         if len(self._provisioning) == len(self._matching) == 1:
             return self._conflicts_of_one(nodes)
-        keys = self.keys()
-
-        def conflict(values: tuple[str | None, ...]) -> int:
-            return self.on({k: v for k, v in zip(keys, values, strict=True) if v is not None}).conflict
-
-        result: Int64Array = nodes.per_labels(keys, conflict, np.int64)
+        result: Int64Array = per_label_set(nodes, self.keys(), lambda labels: self.on(labels).conflict, np.int64)
         if not self.nodes:
             return result
         one = next(iter(self.nodes)) if len(self.nodes) == 1 else None
@@ -183,11 +180,8 @@ class _Waiting:
             return np.zeros(len(nodes), dtype=np.int64)
         provisioning = next(iter(self._provisioning.values()))
         keys = sorted(set(provisioning.labels_read()))
-
-        def conflict(values: tuple[str | None, ...]) -> int:
-            return _conflict_of(provisioning.on({k: v for k, v in zip(keys, values, strict=True) if v is not None}))
-
-        return np.where(exist, 0, nodes.per_labels(keys, conflict, np.int64))
+        conflicts = per_label_set(nodes, keys, lambda labels: _conflict_of(provisioning.on(labels)), np.int64)
+        return np.where(exist, 0, conflicts)
 
 
 def _conflict_of(verdict: Verdict) -> int:
@@ -348,13 +342,7 @@ class VolumeBinding:
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score 0..100 by the share of storage that the claims would leave free, int64[n]."""
         waiting: _Waiting = cycle.state[_STATE].waiting
-
-        def score(values: tuple[str | None, ...]) -> int:
-            return waiting.score({k: v for k, v in zip(keys, values, strict=True) if v is not None}, self._curve)
-
-        keys = waiting.keys()
-        points: Int64Array = nodes.per_labels(keys, score, np.int64)
-        return points
+        return per_label_set(nodes, waiting.keys(), partial(waiting.score, curve=self._curve), np.int64)
 
     # -- Reserve to PreBind ---------------------------------------------------------------------------------
 
@@ -406,8 +394,7 @@ class VolumeBinding:
 
 def _place(volume: PersistentVolume) -> str:
     """Describe the nodes that a volume's affinity admits."""
-    affinity = volume.spec.node_affinity
-    terms = affinity.required.node_selector_terms if affinity is not None and affinity.required is not None else ()
+    terms = required.node_selector_terms if (required := affinity_of(volume)) is not None else ()
     return " or ".join(wording(term) for term in terms) or "its node affinity admits"
 
 

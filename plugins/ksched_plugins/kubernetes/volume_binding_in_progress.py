@@ -14,6 +14,7 @@ from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
 from ksched.objects.core.volume_claims import SELECTED_NODE, fully_bound
 
 Reaches = Callable[[PersistentVolume], bool]
+_UNREACHABLE = 'pv "{}" node affinity doesn\'t match node "{}": no matching NodeSelectorTerms'
 
 
 class BindingInProgress:
@@ -90,7 +91,7 @@ class BindingInProgress:
         if _older(volume, written):
             return ""
         if not reaches(volume):
-            return f'pv "{volume.name}" node affinity doesn\'t match node "{self._node}": no matching NodeSelectorTerms'
+            return _UNREACHABLE.format(volume.name, self._node)
         if volume.spec.claim_ref is None or not volume.spec.claim_ref.uid:
             return f'ClaimRef got reset for pv "{volume.name}"'
         return None if fully_bound(current) else ""
@@ -108,10 +109,7 @@ class BindingInProgress:
             if volume is None:
                 return ""
             if not reaches(volume):
-                return (
-                    f'pv "{volume.name}" node affinity doesn\'t match node "{self._node}": '
-                    "no matching NodeSelectorTerms"
-                )
+                return _UNREACHABLE.format(volume.name, self._node)
         return None if fully_bound(claim) else ""
 
 

@@ -7,7 +7,8 @@ the node affinity is the same on all nodes and checked once.
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from functools import partial
 
 import numpy as np
 
@@ -25,7 +26,7 @@ from ksched.objects.core.volume_claims import (
 )
 from ksched.objects.machinery.selectors import IN, node_selector_matches
 from ksched.tables import NodeView
-from ksched.tables.arrays import BoolArray
+from ksched.tables.arrays import AnyArray, BoolArray
 from ksched_plugins.kubernetes.node_selection import selector_matches
 
 
@@ -220,12 +221,16 @@ def admits(affinity: NodeSelector | None, nodes: NodeView) -> BoolArray:
         return np.ones(len(nodes), dtype=np.bool_)
     if not any(term.match_fields for term in affinity.node_selector_terms):
         return selector_matches(affinity, nodes)
-    keys = sorted(set(label_keys(affinity)))
+    return per_label_set(nodes, sorted(set(label_keys(affinity))), partial(reaches, affinity), np.bool_)
 
-    def admitted(values: tuple[str | None, ...]) -> bool:
-        return reaches(affinity, {k: v for k, v in zip(keys, values, strict=True) if v is not None})
 
-    return nodes.per_labels(keys, admitted, np.bool_)
+def per_label_set(
+    nodes: NodeView, keys: Sequence[str], fn: Callable[[dict[str, str]], object], dtype: type[np.generic]
+) -> AnyArray:
+    """Return ``fn(labels)`` per node for its labels among ``keys``, called once per distinct set; dtype[n]."""
+    return nodes.per_labels(
+        keys, lambda values: fn({k: v for k, v in zip(keys, values, strict=True) if v is not None}), dtype
+    )
 
 
 def _single_label(affinity: NodeSelector | None) -> tuple[str, tuple[str, ...]] | None:

@@ -5,7 +5,7 @@ Upstream: pkg/scheduler/framework/plugins/volumerestrictions/volume_restrictions
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -14,7 +14,7 @@ from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, Even
 from ksched.framework.events import NODE, PERSISTENT_VOLUME_CLAIM, POD
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
-from ksched.tables.volumes import CLAIM, EBS, GCE_PD, ISCSI, RBD, Users, VolumeColumns, VolumeUse
+from ksched.tables.volumes import CLAIM, EBS, GCE_PD, ISCSI, RBD, VolumeColumns, VolumeUse
 from ksched_plugins.kubernetes.claims import get_claim, not_found, pod_claims, uses_claim
 
 DISK_REASON = "node(s) had no available disk"
@@ -115,18 +115,13 @@ def _conflicts(uses: Sequence[VolumeUse], nodes: NodeView) -> BoolArray:
         row
         for use in uses
         if use.source in _EXCLUSIVE
-        for rows in _clashing(use, volumes.users(use.source, use.identity))
+        for detail, rows in volumes.users(use.source, use.identity).items()
+        if not _shareable(use.source, use.detail, detail)
         for row in rows
     }
     if not held:
         return np.zeros(len(nodes), dtype=np.bool_)
     return np.isin(nodes.rows, np.fromiter(held, dtype=np.intp, count=len(held)))
-
-
-def _clashing(use: VolumeUse, users: Users) -> Iterator[Iterator[int]]:
-    for detail, rows in users.items():
-        if not _shareable(use.source, use.detail, detail):
-            yield iter(rows)
 
 
 def _shareable(source: str, ours: Hashable, theirs: Hashable) -> bool:

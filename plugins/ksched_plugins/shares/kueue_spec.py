@@ -20,7 +20,7 @@ from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.fair_reclaim import Strategy
 from ksched_plugins.shares.owners import By
-from ksched_plugins.shares.quota import ClusterQueue, Cohort, Flavor, FlavorGroup, Fungibility, Policy, Quota
+from ksched_plugins.shares.quota import ClusterQueue, Cohort, Flavor, FlavorGroup, Fungibility, Quota
 
 
 def _checked(amount: str | int | float) -> str | int | float:
@@ -306,14 +306,12 @@ def cluster_queues(
         used = of_cohort(cohort) if cohort else flavors_of(None, [name])
         has_choice = any(len(group.flavors) > 1 for group in spec.resource_groups)
         borrowing = spec.preemption.borrow_within_cohort
-        within: Policy = spec.preemption.within_cluster_queue
-        reclaim: Policy = spec.preemption.reclaim_within_cohort
         found[name] = ClusterQueue(
             name,
             _quotas(spec.resource_groups, used),
             cohorts.setdefault(cohort, Cohort(cohort)) if cohort else None,
-            within_queue=within,
-            reclaim=reclaim,
+            within_queue=spec.preemption.within_cluster_queue,
+            reclaim=spec.preemption.reclaim_within_cohort,
             borrows_while_reclaiming=borrowing.policy != "Never",
             priority_threshold=borrowing.max_priority_threshold,
             weight=Quantity.parse(spec.fair_sharing.weight).milli_value() / 1000,
