@@ -52,11 +52,11 @@ class Drain:
         self._done = done
         self._grace = grace
         self._give_up = None if patience is None else kernel.now + patience
-        self._left = {pod.uid: pod for pod in pods}
+        self._going = {pod.uid: pod for pod in pods}
+        self._left = set(self._going)
         """Pods whose eviction is not accepted yet."""
-        self._going = dict(self._left)
         self._failed = False
-        for pod in list(self._left.values()):
+        for pod in self._going.values():
             self._evict(pod)
         if not self._left:
             self._wait()
@@ -67,14 +67,12 @@ class Drain:
             seconds = min(seconds, self._grace // SECOND)
 
         def answered(result: object, error: ApiError | None) -> None:
-            if error is None or error.is_not_found or error.is_conflict:
-                del self._left[pod.uid]
-            elif self._give_up is None or self._kernel.now + RETRY < self._give_up:
-                self._kernel.call_later(RETRY, self._evict, pod)
-                return
-            else:
-                del self._left[pod.uid]
+            if error is not None and not (error.is_not_found or error.is_conflict):
+                if self._give_up is None or self._kernel.now + RETRY < self._give_up:
+                    self._kernel.call_later(RETRY, self._evict, pod)
+                    return
                 self._failed = True
+            self._left.remove(pod.uid)
             if not self._left:
                 self._wait()
 

@@ -201,8 +201,9 @@ def shape_of(
     where: str | None = None,
 ) -> Node:
     """Build a group's template node, with the autoscaler's ``labels``; raise InputError if it names an unknown node."""
+    blank = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}}
     if group.like is None:
-        shape = parse({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}})
+        shape = parse(blank)
     elif group.like in known:
         shape = known[group.like]
     else:
@@ -215,9 +216,7 @@ def shape_of(
     offered = {"pods": str(DEFAULT_MAX_PODS)} | {key: str(amount) for key, amount in shape.status.allocatable.items()}
     offered |= {key: str(amount) for key, amount in group.resources.items()}
     zone = {} if group.zone is None else {ZONE_LABEL: group.zone}
-    status = parse(
-        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {"capacity": offered}}
-    ).status  # type: ignore[attr-defined]
+    status = parse(blank | {"status": {"capacity": offered}}).status  # type: ignore[attr-defined]
     outdated = {beta for beta, label in BETA_LABELS if label in group.labels}
     copied = {key: value for key, value in shape.metadata.labels.items() if key not in outdated}
     own = {**(labels or {}), **copied, **zone, **group.labels}

@@ -134,7 +134,9 @@ class ScaleDown:
         places = {name for name in self._snapshot.table.index if self._is_here(name) and name not in self.going}
         for name in self._candidates(before):
             pods = self._find_places(name, places)
-            if pods is not None:
+            if pods is None:
+                self._recheck[name] = now + self._options.unremovable_node_recheck_timeout
+            else:
                 places.discard(name)
                 objects = self._snapshot.objects
                 self._disrupted.update(budget.key for pod in pods for budget in budgets_of(objects, pod.pod))
@@ -174,8 +176,7 @@ class ScaleDown:
 
     def _is_here(self, name: str) -> bool:
         """Test whether a node really exists, as opposed to being simulated or upcoming."""
-        node = self._snapshot.table.nodes[self._snapshot.table.index[name]]
-        return node.metadata.uid is not None
+        return self._snapshot.node(name).metadata.uid is not None
 
     def _candidates(self, before: dict[str, Unneeded]) -> list[str]:
         """List underutilized group nodes: empty ones first, then those already unneeded."""
@@ -243,7 +244,6 @@ class ScaleDown:
         """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
         pods = tuple(self._movable(name))
         if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods):
-            self._recheck[name] = self._kernel.now + self._options.unremovable_node_recheck_timeout
             return None
         others = places - {name}
         with self._snapshot.trying() as keep:
@@ -252,7 +252,6 @@ class ScaleDown:
             if all(self._snapshot.place(pod, others) is not None for pod in pods):
                 keep()
                 return pods
-        self._recheck[name] = self._kernel.now + self._options.unremovable_node_recheck_timeout
         return None
 
     # -- removal ----------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -44,80 +45,56 @@ class Market(NamedTuple):
 def best(names: Sequence[str], options: Sequence[Option], market: Market, draw: Callable[[int], int]) -> Option:
     """Apply the expanders in turn and break remaining ties at random."""
     for name in names:
-        if name in _EXPANDERS and len(options) > 1:
-            options = _EXPANDERS[name](options, market)
+        if name in _EXPANDERS:
+            costs = [_EXPANDERS[name](option, market) for option in options]
+            options = [option for option, cost in zip(options, costs, strict=True) if cost == min(costs)]
     return options[draw(len(options)) if len(options) > 1 else 0]
 
 
-def _least(options: Sequence[Option], cost: Callable[[Option], float]) -> list[Option]:
-    costs = [cost(option) for option in options]
-    return [option for option, one in zip(options, costs, strict=True) if one == min(costs)]
+def _waste(option: Option, market: Market) -> float:
+    """Sum the idle CPU and memory, as shares of the added capacity."""
+    offered = allocatable_amounts(market.shapes[option.group].status)
+    idle = 0.0
+    for resource in (CPU, MEMORY):
+        added = offered.get(resource, 0) * option.nodes
+        asked = sum(pod.requests.get(resource, 0) for pod in option.pods)
+        idle += (added - asked) / added if added else 0.0
+    return idle
 
 
-def _most_pods(options: Sequence[Option], market: Market) -> list[Option]:
-    return _least(options, lambda option: -len(option.pods))
-
-
-def _least_nodes(options: Sequence[Option], market: Market) -> list[Option]:
-    return _least(options, lambda option: option.nodes)
-
-
-def _least_waste(options: Sequence[Option], market: Market) -> list[Option]:
-    """Prefer the least idle CPU and memory, as shares of the added capacity."""
-
-    def waste(option: Option) -> float:
-        offered = allocatable_amounts(market.shapes[option.group].status)
-        idle = 0.0
-        for resource in (CPU, MEMORY):
-            added = offered.get(resource, 0) * option.nodes
-            asked = sum(pod.requests.get(resource, 0) for pod in option.pods)
-            idle += (added - asked) / added if added else 0.0
-        return idle
-
-    return _least(options, waste)
-
-
-def _price(options: Sequence[Option], market: Market) -> list[Option]:
+def _price(option: Option, market: Market) -> float:
     """Prefer cost-effective nodes of a size that suits the cluster (cluster-autoscaler/proposals/pricing.md)."""
     preferred = next((cpu for nodes, cpu in _PREFERRED if market.nodes <= nodes), 32000)
     stabilizing = _worth(*_STABILIZING)
-
-    def score(option: Option) -> float:
-        nodes = market.prices[option.group] * option.nodes
-        pods = sum(_worth(pod.requests.get(CPU, 0), pod.requests.get(MEMORY, 0)) for pod in option.pods)
-        amounts = allocatable_amounts(market.shapes[option.group].status)
-        cpu = max(amounts.get(CPU, 0), 1)
-        unfitness = max(preferred / cpu, cpu / preferred)
-        suppressed = (unfitness - 1) * (1 - math.tanh((option.nodes - 1) / 15)) + 1
-        if any("gpu" in resource for resource in amounts):
-            suppressed = 1000.0  # expensive nodes are a last resort
-        return suppressed * (nodes + stabilizing) / (pods + stabilizing)
-
-    return _least(options, score)
+    nodes = market.prices[option.group] * option.nodes
+    pods = sum(_worth(pod.requests.get(CPU, 0), pod.requests.get(MEMORY, 0)) for pod in option.pods)
+    amounts = allocatable_amounts(market.shapes[option.group].status)
+    cpu = max(amounts.get(CPU, 0), 1)
+    unfitness = max(preferred / cpu, cpu / preferred)
+    suppressed = (unfitness - 1) * (1 - math.tanh((option.nodes - 1) / 15)) + 1
+    if any("gpu" in resource for resource in amounts):
+        suppressed = 1000.0  # expensive nodes are a last resort
+    return suppressed * (nodes + stabilizing) / (pods + stabilizing)
 
 
 def _worth(cpu_milli: int, memory_b: int) -> float:
     return cpu_milli / 1000 * _CPU_PRICE + memory_b / _GIB * _GIB_PRICE
 
 
-def _priority(options: Sequence[Option], market: Market) -> Sequence[Option]:
-    """Select the groups that match the highest-priority pattern, or all if none matches."""
-    for _, patterns in sorted(market.priorities.items(), reverse=True):
-        found = [option for option in options if any(re.search(pattern, option.group) for pattern in patterns)]
-        if found:
-            return found
-    return options
+def _priority(option: Option, market: Market) -> float:
+    """Return minus the highest priority with a pattern that matches the group; a group without one comes last."""
+    matched = (key for key, patterns in market.priorities.items() for one in patterns if re.search(one, option.group))
+    return -max(matched, default=-math.inf)
 
 
-_EXPANDERS: dict[str, Callable[[Sequence[Option], Market], Sequence[Option]]] = {
-    "most-pods": _most_pods,
-    "least-nodes": _least_nodes,
-    "least-waste": _least_waste,
+_EXPANDERS: dict[str, Callable[[Option, Market], float]] = {
+    "most-pods": lambda option, market: -len(option.pods),
+    "least-nodes": lambda option, market: option.nodes,
+    "least-waste": _waste,
     "price": _price,
     "priority": _priority,
 }
-"""``random`` is the final tie-break."""
-
+"""Each keeps the options of the least cost. ``random`` is the final tie-break."""
 
 Alike = Sequence[PodView]
 """Pods that are equivalent to all filters: if one fits nowhere, none does."""
@@ -158,55 +135,30 @@ class Estimator:
             fitting = [(kind, helped_by) for kind, helped_by in kinds if helped_by is None or group in helped_by]
             # If no pod depends on other nodes, a table without the rest of the cluster is enough.
             trials = self._snapshot if any(helped_by is None for _, helped_by in fitting) else self._apart
-            estimate = _Estimate(self._snapshot, trials, self._cloud, group, min(self._cloud.headroom(group), most))
-            option = estimate.of([kind for kind, _ in fitting])
+            with trials.trying():
+                limit = min(self._cloud.headroom(group), most)
+                option = self._estimate(trials, group, [kind for kind, _ in fitting], limit)
             if option.nodes:
                 yield option
 
-
-class _Estimate:
-    """First-fit decreasing over new nodes of one group, with the scheduler's filters."""
-
-    def __init__(self, snapshot: ClusterSnapshot, trials: Trials, cloud: Cloud, group: str, most: int) -> None:
-        self._trials = trials
-        self._cloud = cloud
-        self._group = group
-        self._most = most
-        self._daemons = snapshot.daemons
-        self._new: dict[str, None] = {}
-        """Names of the new nodes, in order."""
-        self._used: set[str] = set()
-        self._pods: list[PodView] = []
-
-    def of(self, kinds: Iterable[Alike]) -> Option:
-        """Estimate the nodes needed for these kinds of pods, and which pods fit."""
-        node = self._cloud.node(self._group, self._group)
-        with self._trials.trying():
-            for pods in sorted(kinds, key=lambda pods: -_share(pods[0], node)):
-                self._pack(pods)
-        return Option(self._group, len(self._used), self._pods)
-
-    def _pack(self, pods: Alike) -> None:
-        """Fill the nodes added so far, then new ones, until a pod does not fit on an empty node."""
-        number = 0
-        while number < len(pods):
-            if self._new and self._place(pods[number]):
-                number += 1
-                continue
-            if len(self._new) == self._most or (self._new and next(reversed(self._new)) not in self._used):
-                return
-            name = f"{self._group}-new-{len(self._new)}"
-            node = self._cloud.node(self._group, name)
-            self._trials.add_node(node, self._daemons.on(node))
-            self._new[name] = None
-
-    def _place(self, pod: PodView) -> bool:
-        node = self._trials.place(pod, self._new)
-        if node is None:
-            return False
-        self._used.add(node)
-        self._pods.append(pod)
-        return True
+    def _estimate(self, trials: Trials, group: str, kinds: Iterable[Alike], most: int) -> Option:
+        """Pack pods on at most ``most`` new nodes of a group: first-fit decreasing, with the scheduler's filters."""
+        template = self._cloud.node(group, group)
+        new: dict[str, bool] = {}  # the added nodes in order, and whether each has got a pod
+        placed: list[PodView] = []
+        for kind in sorted(kinds, key=lambda pods: -_share(pods[0], template)):
+            left = deque(kind)
+            while left:
+                if new and (name := trials.place(left[0], new)) is not None:
+                    new[name] = True
+                    placed.append(left.popleft())
+                elif len(new) == most or not next(reversed(new.values()), True):
+                    break  # the limit is reached, or the pod does not fit on an empty node
+                else:
+                    node = self._cloud.node(group, f"{group}-new-{len(new)}")
+                    trials.add_node(node, self._snapshot.daemons.on(node))
+                    new[node.name] = False
+        return Option(group, sum(new.values()), placed)
 
 
 def _share(pod: PodView, node: Node) -> float:

@@ -8,13 +8,12 @@ from functools import cached_property
 
 from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, is_ready
 from ksched.framework.descheduling import PREFER_NO_EVICTION
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES, PriorityClass
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
-from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.wellknown import FAILED
@@ -31,7 +30,7 @@ def ready_nodes(snapshot: ClusterSnapshot, selector: str) -> list[Node]:
     return [
         node
         for node in snapshot.table.nodes
-        if ((ready := condition_of(node.status.conditions, "Ready")) is None or ready.status == "True")
+        if is_ready(node)
         and all(requirement_matches(op, values, node.metadata.labels.get(key)) for key, op, values in rules)
     ]
 

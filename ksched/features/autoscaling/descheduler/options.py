@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, get_args
 
 from pydantic import AfterValidator, Field, NonNegativeInt, model_validator
 
@@ -15,12 +15,7 @@ from ksched.sim.kernel import MINUTE
 DefaultProtection = Literal["PodsWithLocalStorage", "DaemonSetPods", "SystemCriticalPods", "FailedBarePods"]
 ExtraProtection = Literal["PodsWithPVC", "PodsWithoutPDB", "PodsWithResourceClaims"]
 Protection = Literal[DefaultProtection, ExtraProtection]
-DEFAULT_PROTECTIONS: tuple[Protection, ...] = (
-    "PodsWithLocalStorage",
-    "DaemonSetPods",
-    "SystemCriticalPods",
-    "FailedBarePods",
-)
+DEFAULT_PROTECTIONS: tuple[Protection, ...] = get_args(DefaultProtection)
 DEFAULT_INTERVAL = 5 * MINUTE
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
 
@@ -44,11 +43,8 @@ def _without_skew(info: SpecInfo) -> PodSpec | None:
 
 @lru_cache(maxsize=4096)
 def _stricter(info: SpecInfo) -> tuple[PodSpec, ...]:
-    return tuple(_stricter_specs(info.spec))
-
-
-def _stricter_specs(spec: PodSpec) -> Iterator[PodSpec]:
     """Drop pod affinity, pod anti-affinity and node affinity, each by descending weight, and then spread."""
+    spec, specs = info.spec, []
     left: dict[str, list[Any]] = {}
     for name in (*_POD_RULES, "node_affinity"):
         rules = getattr(spec.affinity, name, None)
@@ -57,8 +53,9 @@ def _stricter_specs(spec: PodSpec) -> Iterator[PodSpec]:
     left["spread"] = [one for one in spec.topology_spread_constraints if one.when_unsatisfiable != _HARD]
     for preferences in left.values():
         while preferences:
-            yield _requiring(spec, left)
+            specs.append(_requiring(spec, left))
             del preferences[0]
+    return tuple(specs)
 
 
 def _requiring(spec: PodSpec, preferences: dict[str, list[Any]]) -> PodSpec:
