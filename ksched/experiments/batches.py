@@ -35,12 +35,7 @@ def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[P
         sweep = run(replace(plan, selected=chosen))
         done += sweep.result.done
         if sweep.result.failed or enough(sweep.directory, seeds[:count]) or count >= len(seeds):
-            return _whole(sweep, done)
+            earlier = set(done)  # the last batch has kept the runs of the others
+            kept = [run_id for run_id in sweep.result.kept if run_id not in earlier]
+            return replace(sweep, result=SweepResult(done, kept, sweep.result.failed))
         count += STEP
-
-
-def _whole(sweep: Sweep, done: list[str]) -> Sweep:
-    """Combine the batches into one sweep; the last includes the earlier ones."""
-    before = set(done)
-    kept = [run_id for run_id in sweep.result.kept if run_id not in before]
-    return Sweep(sweep.directory, sweep.plan, SweepResult(done, kept, sweep.result.failed))

@@ -16,10 +16,10 @@ import contextlib
 import queue
 import sys
 import uuid
-from types import TracebackType
-from typing import Any, Self
+from typing import Any
 
 from ksched.errors import InputError, KschedError
+from ksched.experiments.executors import Executor
 from ksched.experiments.worker import OnProgress, Task, at_most_every
 from ksched.runs.run_spec import Outcome
 
@@ -50,7 +50,7 @@ def connect(address: str) -> Any:
         ) from error
 
 
-class DaskCluster:
+class DaskCluster(Executor):
     """Hands tasks to the workers of a running Dask scheduler at ``HOST:PORT``."""
 
     def __init__(self, address: str) -> None:
@@ -135,12 +135,7 @@ class DaskCluster:
             f"lost the connection to the Dask scheduler at {self._address}", where="--executor", hint=_AGAIN
         )
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         with contextlib.suppress(OSError, ValueError):
             self._client.cancel(list(self._futures))
         self._client.close()

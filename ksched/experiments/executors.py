@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 import multiprocessing
 import os
 import threading
-from collections.abc import Callable
+from abc import abstractmethod
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, wait
-from types import TracebackType
-from typing import Any, Protocol, Self
+from typing import Any
 
 from ksched.errors import InputError
-from ksched.experiments.dask_cluster import DaskCluster
 from ksched.experiments.worker import OnProgress, Task, at_most_every
 from ksched.experiments.worker_process import SPAWN, begin_worker
 from ksched.runs.run_spec import Outcome
@@ -25,29 +23,29 @@ _START_FAILURES_ALLOWED = 2
 PROCESSES = "processes"
 
 
-class Executor(Protocol):
+class Executor(AbstractContextManager["Executor"]):
     """Does tasks. Leaving its context stops runs that are not finished; they can be computed again."""
 
+    @abstractmethod
     def room(self) -> list[str]:
         """For every task it takes now, the group of the run that was done there before ("" for none).
 
         Few on purpose: what waits, waits in the runner.
         """
 
+    @abstractmethod
     def submit(self, task: Task) -> None:
         """Take a task."""
 
+    @abstractmethod
     def completed(self, on_progress: OnProgress) -> list[Outcome]:
         """Return the outcomes since the last call, waiting briefly if there are none.
 
         A task whose process died is an outcome "lost". Raises what a task raised: results that cannot be written.
         """
 
-    def __enter__(self) -> Self: ...
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None: ...
+    def __exit__(self, *_: object) -> None:
+        """Stop the unfinished runs."""
 
 
 def default_jobs() -> int:
@@ -55,7 +53,7 @@ def default_jobs() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-class ThisProcess:
+class ThisProcess(Executor):
     """Does one task at a time, here."""
 
     def __init__(self) -> None:
@@ -78,14 +76,8 @@ class ThisProcess:
         self._group = task.spec.group
         return [task(on_progress)]
 
-    def __enter__(self) -> Self:
-        return self
 
-    def __exit__(self, *_: object) -> None:
-        return
-
-
-class Processes:
+class Processes(Executor):
     """One fresh process per job, each given one run at a time.
 
     A pool of concurrent.futures breaks as a whole when one of its processes dies and cannot say which task killed it;
@@ -144,9 +136,6 @@ class Processes:
                 )
         return Outcome(process.run_id, "lost")
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *_: object) -> None:
         for process in (*self._idle, *self._busy.values()):
             process.kill()
@@ -166,7 +155,7 @@ class _Process:
 
     def start(self, task: Task) -> None:
         self.run_id, self.group = task.spec.run_id, task.spec.group
-        with contextlib.suppress(OSError):  # it died idle; the read that follows says so
+        with suppress(OSError):  # it died idle; the read that follows says so
             self.connection.send(task)
 
     def kill(self) -> None:
@@ -195,7 +184,7 @@ def _serve(connection: Connection) -> None:
 
 
 def _send(connection: Connection, *message: Any) -> None:
-    with contextlib.suppress(OSError):  # the parent is gone, and this process ends in a moment
+    with suppress(OSError):  # the parent is gone, and this process ends in a moment
         connection.send(message)
 
 
@@ -207,15 +196,13 @@ def _die_with_parent() -> None:
         os._exit(1)
 
 
-CLUSTERS: dict[str, Callable[[str], Executor]] = {"dask": DaskCluster}
-"""Executors that are named SCHEME://ADDRESS, by scheme: each is made from its address."""
-
-
 def make_executor(name: str, jobs: int) -> Executor:
     """Create an executor: "processes" with ``jobs`` workers (1: in this process), or "dask://HOST:PORT"."""
     if name == PROCESSES:
         return Processes(jobs) if jobs > 1 else ThisProcess()
     scheme, _, address = name.partition("://")
-    if scheme in CLUSTERS and address:
-        return CLUSTERS[scheme](address)
+    if scheme == "dask" and address:
+        from ksched.experiments.dask_cluster import DaskCluster
+
+        return DaskCluster(address)
     raise InputError(f"there is no executor {name!r}", where="--executor", hint=f"use {PROCESSES} or dask://HOST:PORT")

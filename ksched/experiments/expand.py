@@ -13,7 +13,7 @@ from ksched.documents import Document, KeyPath
 from ksched.errors import InputError, nearest
 from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experiment
 
-_PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
+PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
 _KINDS = ("policy", "trace", "cluster")
 _MOUNTED = {"replay": "trace", "kubernetes": "cluster", **dict.fromkeys(LATER_TARGETS, "cluster")}
 """Targets that are one key of a fragment of another kind."""
@@ -152,7 +152,7 @@ class _Filling:
             return [self.value(item, (*at, index)) for index, item in enumerate(data)]
         if not isinstance(data, str):
             return data
-        whole = _PLACEHOLDER.fullmatch(data)
+        whole = PLACEHOLDER.fullmatch(data)
         if whole is None:
             return self._spelled(data, at)
         # A placeholder alone keeps the value's type; of an axis of fragments it means the fragment's name.
@@ -161,7 +161,7 @@ class _Filling:
         return value.value if self._axes[whole[1]].target is None else value.name
 
     def _spelled(self, text: str, at: KeyPath) -> str:
-        return _PLACEHOLDER.sub(lambda match: self._value(match[1], at).name, text)
+        return PLACEHOLDER.sub(lambda match: self._value(match[1], at).name, text)
 
     def _value(self, axis: str, at: KeyPath) -> AxisValue:
         if axis not in self._chosen:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import shlex
 import shutil
@@ -12,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.experiments.identity import file_sha256
 from ksched.experiments.policy import PolicyFragment
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.feature import Setup
@@ -55,7 +55,7 @@ def external_scheduler(
     return ExternalScheduler(
         command=command,
         configuration=_for_default_scheduler(configuration, where),
-        sha256=[_digest(file) for file in files if os.path.isfile(file)],
+        sha256=[file_sha256(file) for file in files if os.path.isfile(file)],
         **{f"{key}_ns": getattr(fragment, key) or default for key, default in _DEFAULT_TIMES_NS.items()},
     )
 
@@ -68,11 +68,6 @@ def _words(command: str | list[str], where: str) -> list[str]:
     if not words:
         raise InputError("the command is empty", where=where, hint="write for example command: kube-scheduler")
     return words
-
-
-def _digest(file: Path) -> str:
-    with file.open("rb") as content:
-        return hashlib.file_digest(content, "sha256").hexdigest()
 
 
 def _for_default_scheduler(configuration: Mapping[str, Any], where: str) -> dict[str, Any]:

@@ -47,7 +47,6 @@ from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.known_files import refuse_known_file
 
-Target = str
 LATER_TARGETS = tuple(FEATURE_KEYS)
 """An axis with one of these names is still the user's own if it has plain values or a target, as in 0.1.0."""
 TARGETS = ("policy", "trace", "cluster", "replay", "kubernetes", *LATER_TARGETS)
@@ -74,7 +73,7 @@ class Axis:
     """A named list of values; ``target`` says what the values are fragments of (None: placeholders or seeds)."""
 
     name: str
-    target: Target | None
+    target: str | None
     values: tuple[AxisValue, ...]
 
     @property
@@ -370,11 +369,11 @@ def _axis(document: Document, name: str, raw: Any, at: KeyPath) -> Axis:
     return _checked(document, Axis(name, target, tuple(values)), at)
 
 
-def _target(name: str) -> Target | None:
+def _target(name: str) -> str | None:
     return name if name in TARGETS and name != "replay" else None
 
 
-def _explicit_target(document: Document, name: str, raw: dict[str, Any], at: KeyPath) -> Target:
+def _explicit_target(document: Document, name: str, raw: dict[str, Any], at: KeyPath) -> str:
     for key in raw:
         if key not in ("target", "values"):
             raise InputError(

@@ -6,7 +6,6 @@ Everything after that (planning, workers, re-simulation) sees an ordinary experi
 from __future__ import annotations
 
 import atexit
-import hashlib
 import os
 import shutil
 import tempfile
@@ -134,7 +133,7 @@ class Inputs:
         from ksched.traces.jobs.table_files import as_parquet
 
         content = as_parquet(nodes, called="nodes")
-        return str(self._store(f"nodes-{hashlib.sha256(content).hexdigest()[:ID_LENGTH]}.parquet", content))
+        return str(self._store(f"nodes-{sha256(content)[:ID_LENGTH]}.parquet", content))
 
     def _store_trace(self, trace: Trace) -> str:
         digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:ID_LENGTH]

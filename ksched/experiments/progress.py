@@ -6,12 +6,12 @@ import re
 import sys
 import time
 from collections import deque
-from types import TracebackType
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from ksched.common.terminal import Console
 from ksched.experiments.plan import Plan
+from ksched.experiments.runner import Watcher
 from ksched.runs.run_spec import Outcome
 
 _LOG_EVERY_S = 10.0
@@ -28,7 +28,7 @@ def show_import_notes(plan: Plan) -> None:
             sys.stderr.writelines(f"trace {name}: {note}\n" for note in notes)
 
 
-class ConsoleWatcher:
+class ConsoleWatcher(Watcher):
     """Shows runs done, pods replayed a second and the time left; a context manager."""
 
     def __init__(self, total: int, console: Console | None = None) -> None:
@@ -61,9 +61,7 @@ class ConsoleWatcher:
         self._bar.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self._bar.stop()
 
     def running(self, run_id: str, done: int, total: int) -> None:

@@ -7,7 +7,6 @@ from collections import Counter, deque
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from ksched.experiments.executors import Executor
 from ksched.experiments.store import ResultStore
@@ -23,17 +22,8 @@ class Interrupted(KeyboardInterrupt):
     """Ctrl-C during a sweep; the message says what is finished and how to go on."""
 
 
-class Watcher(Protocol):
-    """A receiver of sweep progress (see ksched.experiments.progress)."""
-
-    def running(self, run_id: str, done: int, total: int) -> None: ...
-    def finished(self, outcome: Outcome) -> None: ...
-    def waiting(self, reason: str) -> None: ...
-    def tick(self) -> None: ...
-
-
-class Silent:
-    """A watcher that shows nothing."""
+class Watcher:
+    """A receiver of sweep progress. This one shows nothing; see ksched.experiments.progress."""
 
     def running(self, run_id: str, done: int, total: int) -> None: ...
     def finished(self, outcome: Outcome) -> None: ...
@@ -75,7 +65,7 @@ def run_all(
     ``is_open`` stays so: its processes take seconds to start, and can do further runs. Raises InputError when results
     cannot be written, Interrupted on Ctrl-C.
     """
-    sweep = _Sweep(specs, store, simulate, executor, watcher or Silent())
+    sweep = _Sweep(specs, store, simulate, executor, watcher or Watcher())
     try:
         with nullcontext() if is_open else executor:
             sweep.run()

@@ -6,7 +6,6 @@ name by the process that holds its lock, and appears under its own name complete
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
 import shutil
@@ -20,6 +19,7 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.errors import InputError
+from ksched.experiments.identity import file_sha256
 from ksched.result_directory.layout import SCHEMA_VERSION, ResultDirectory, read_json
 from ksched.runs.recording.columns import TableFile, write_table
 
@@ -125,7 +125,7 @@ class ResultStore(ResultDirectory):
                 path, table = folder / f"{name}.parquet", tables[name]
                 if not isinstance(table, TableFile):
                     write_table(path, table)
-                files[path.name] = {"bytes": path.stat().st_size, "sha256": _sha256_of(path)}
+                files[path.name] = {"bytes": path.stat().st_size, "sha256": file_sha256(path)}
             (folder / "run.json").write_bytes(pretty_json({**facts, "files": files}))
             self._publish(folder, self.run_folder(run_id))
         shutil.rmtree(self.failed_folder(run_id), ignore_errors=True)
@@ -209,11 +209,6 @@ def _link_run(source: Path, target: Path) -> None:
                 staging.rename(target)
                 return
             shutil.rmtree(staging, ignore_errors=True)
-
-
-def _sha256_of(path: Path) -> str:
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def _remove(path: Path) -> None:

@@ -17,7 +17,7 @@ from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
-from ksched.experiments.runner import Silent, SweepResult, Watcher, run_all
+from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.time_limit import limited
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
@@ -119,7 +119,7 @@ def run_experiment(
         loaded = inputs.experiment(experiment, "ksched.run_experiment")
     else:
         loaded = load_experiment(experiment)
-    plan = make_plan(loaded, only=only, data=_folder(data), many=many)
+    plan = make_plan(loaded, only=only, data=None if data is None else Path(data), many=many)
     return run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins)
 
 
@@ -185,20 +185,24 @@ def run_on(
 ) -> Sweep:
     """Run a plan on workers that are open already. Raise InputError if a run fails."""
     with _opened_store(plan, root, cache) as store:
-        result = run_all(
-            plan.selected, store, limited(simulate, time_limit_s), workers, watcher or Silent(), is_open=True
-        )
+        result = run_all(plan.selected, store, limited(simulate, time_limit_s), workers, watcher, is_open=True)
     sweep = Sweep(store.root, plan, result)
     sweep.raise_failures()
     return sweep
 
 
+def create_store(plan: Plan, root: Path) -> ResultStore:
+    """Make or reopen the result directory of a plan."""
+    experiment = plan.experiment
+    store = ResultStore.create(root, experiment=experiment.name, plan=plan.to_json(), source=experiment.document.text)
+    store.write_origin(experiment.path, plan.selected[0].data)
+    return store
+
+
 @contextmanager
 def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
     """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
-    experiment, run_ids = plan.experiment, [spec.run_id for spec in plan.selected]
-    store = ResultStore.create(root, experiment=experiment.name, plan=plan.to_json(), source=experiment.document.text)
-    store.write_origin(experiment.path, plan.selected[0].data)
+    store, run_ids = create_store(plan, root), [spec.run_id for spec in plan.selected]
     if cache is not None:
         store.restore(cache, run_ids)
     try:
@@ -210,7 +214,7 @@ def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[Result
 
 
 def _watcher(total: int, progress: bool) -> AbstractContextManager[Watcher]:
-    return ConsoleWatcher(total) if progress else nullcontext(Silent())
+    return ConsoleWatcher(total) if progress else nullcontext(Watcher())
 
 
 def _make_folder(events: Path) -> None:
@@ -222,7 +226,3 @@ def _make_folder(events: Path) -> None:
             where=str(events),
             hint="name a new one, or select one run with --only",
         ) from error
-
-
-def _folder(data: Path | str | None) -> Path | None:
-    return None if data is None else Path(data)

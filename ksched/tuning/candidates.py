@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.experiments.expand import PLACEHOLDER
 from ksched.experiments.file import SEED, TARGETS, Experiment, plain_keys, rewritten
 
-_PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
 Values = Mapping[str, Any]
 """Argument -> value."""
 
@@ -54,7 +53,7 @@ def _placeholders(data: Any) -> set[str]:
         return {name for item in data.items() for part in item for name in _placeholders(part)}
     if isinstance(data, list):
         return {name for item in data for name in _placeholders(item)}
-    return set(_PLACEHOLDER.findall(data)) if isinstance(data, str) else set()
+    return set(PLACEHOLDER.findall(data)) if isinstance(data, str) else set()
 
 
 def filled(data: Any, values: Values) -> Any:
@@ -65,10 +64,10 @@ def filled(data: Any, values: Values) -> Any:
         return [filled(item, values) for item in data]
     if not isinstance(data, str):
         return data
-    whole = _PLACEHOLDER.fullmatch(data)
+    whole = PLACEHOLDER.fullmatch(data)
     if whole is not None and whole[1] in values:
         return values[whole[1]]
-    return _PLACEHOLDER.sub(lambda match: str(values.get(match[1], match[0])), data)
+    return PLACEHOLDER.sub(lambda match: str(values.get(match[1], match[0])), data)
 
 
 def with_candidates(experiment: Experiment, policy: str, candidates: Mapping[str, Values]) -> Experiment:

@@ -15,8 +15,7 @@ from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make
 from ksched.experiments.file import SEED, Experiment, load_experiment
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.runner import run_all
-from ksched.experiments.store import ResultStore
-from ksched.experiments.sweep import Sweep, default_output, run_plan
+from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
 from ksched.experiments.time_limit import limited, parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.report.analysis.grid import Grid
@@ -242,7 +241,7 @@ class _Tuning:
         candidates = {_name(number): values for number, values in asked}
         self._candidates |= candidates
         plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data)
-        store = self._store(plan)
+        store = create_store(plan, self.directory)
         run_all(plan.selected, store, limited(simulate, self.time_limit_s), executor, is_open=True)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
             return [Trial(number, values, (math.nan,) * len(self.goals)) for number, values in asked]
@@ -258,19 +257,12 @@ class _Tuning:
             found.append(Trial(number, values, differences, less_work, work[name]))
         return found
 
-    def _store(self, plan: Plan) -> ResultStore:
-        source = plan.experiment.document.text
-        store = ResultStore.create(self.directory, experiment=plan.experiment.name, plan=plan.to_json(), source=source)
-        store.write_origin(self.experiment.path, plan.selected[0].data)
-        return store
-
     def _finish(self, trials: Sequence[Trial]) -> pd.DataFrame:
         """Leave the search as a result directory of all its trials, and their table in it."""
         import pandas as pd
 
-        store = self._store(
-            make_plan(for_search(self.experiment, self.policy, self._candidates), data=self.data, many=True)
-        )
+        plan = make_plan(for_search(self.experiment, self.policy, self._candidates), data=self.data, many=True)
+        store = create_store(plan, self.directory)
         update_dataset(store)
         goals = [_goal_name(goal) for goal in self.goals]
         table = pd.DataFrame(

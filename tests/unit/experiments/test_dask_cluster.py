@@ -15,7 +15,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.experiments.executors import Executor, make_executor
-from ksched.experiments.runner import Silent, run_all
+from ksched.experiments.runner import Watcher, run_all
 
 from .fakes import contents, open_store, simulate, spec, sweep
 
@@ -43,7 +43,7 @@ def test_results_are_the_same_bytes_as_in_this_process_and_failures_stay_alone(c
     assert finished[0] == finished[1]
 
 
-class Heard(Silent):
+class Heard(Watcher):
     """Notes of which runs there was progress."""
 
     def __init__(self) -> None:

@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.experiments.executors import Processes
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.experiments.runner import Silent, run_all
+from ksched.experiments.runner import Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task
 from ksched.result_directory.layout import read_json
@@ -57,7 +57,7 @@ def test_a_run_of_the_quickstart_stays_below_300_mib(tmp_path):
     assert store.timing(plan.selected[0].run_id)["max_rss_kib"] < 300 * 1024
 
 
-class KillOnce(Silent):
+class KillOnce(Watcher):
     """Kills the process that computes a run when the run is first heard of."""
 
     def __init__(self, executor: Processes, run_id: str) -> None:
