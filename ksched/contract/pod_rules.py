@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any
 
-T = TypeVar("T")
+if TYPE_CHECKING:
+    from ksched.contract.clusters import Chooser
 
 TOPOLOGY_KEYS = ("kubernetes.io/hostname", "topology.kubernetes.io/zone", "pool")
 SELECTORS: tuple[dict[str, Any] | None, ...] = (
@@ -23,13 +23,6 @@ NAMESPACES: tuple[dict[str, Any], ...] = (
     {"namespaceSelector": {}},
     {"namespaceSelector": {"matchLabels": {"kind": "team"}}, "namespaces": ["default"]},
 )
-
-
-class Chooser(Protocol):
-    """See :class:`ksched.contract.clusters.Chooser`."""
-
-    def integer(self, low: int, high: int) -> int: ...
-    def pick(self, options: Sequence[T]) -> T: ...
 
 
 def pod_affinity(choose: Chooser, *, rare: bool = True) -> dict[str, Any]:

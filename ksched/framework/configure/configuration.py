@@ -8,8 +8,8 @@ import math
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
-from pydantic import AliasGenerator, ConfigDict, Field, field_validator, model_validator
-from pydantic.alias_generators import to_camel
+from pydantic import AliasGenerator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
+from pydantic.alias_generators import to_camel, to_snake
 
 from ksched.common.options import Options
 from ksched.common.times import parse_go_duration
@@ -85,12 +85,8 @@ class Plugins(_Strict):
 
     def at(self, point: str) -> PluginSet:
         """Return the set of an extension point by its name in the file, e.g. "preFilter"."""
-        for name, field in type(self).model_fields.items():
-            if field.alias == point:
-                found = getattr(self, name)
-                assert isinstance(found, PluginSet)
-                return found
-        raise KeyError(point)
+        found: PluginSet = getattr(self, to_snake(point))
+        return found
 
 
 class PluginConfig(_Strict):
@@ -231,19 +227,12 @@ class ConfigurationSpec(_Strict):
     enable_contention_profiling: bool = True
     delay_cache_until_active: bool = False
 
-    @field_validator("api_version")
+    @field_validator("api_version", "kind")
     @classmethod
-    def _known_version(cls, version: str) -> str:
-        if version != API_VERSION:
-            raise ValueError(f"expected {API_VERSION}")
-        return version
-
-    @field_validator("kind")
-    @classmethod
-    def _known_kind(cls, kind: str) -> str:
-        if kind != KIND:
-            raise ValueError(f"expected {KIND}")
-        return kind
+    def _is_the_default(cls, text: str, info: ValidationInfo) -> str:
+        if text != (expected := cls.model_fields[info.field_name or ""].default):
+            raise ValueError(f"expected {expected}")
+        return text
 
     @field_validator("client_connection")
     @classmethod

@@ -7,6 +7,7 @@ import importlib
 import importlib.util
 import sys
 import threading
+import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
@@ -103,11 +104,7 @@ def _place(path: Path, error: BaseException) -> str:
     """Return the innermost location of the error in the plugin's file."""
     if isinstance(error, SyntaxError):
         return f"{error.filename or path}:{error.lineno}"
-    lines, trace = [], error.__traceback__
-    while trace is not None:
-        if trace.tb_frame.f_code.co_filename == str(path):
-            lines.append(trace.tb_lineno)
-        trace = trace.tb_next
+    lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == str(path)]
     return f"{path}:{lines[-1]}" if lines else str(path)
 
 

@@ -81,10 +81,9 @@ class Profile:
 
     def instances(self) -> dict[str, Any]:
         """Create one new instance per plugin by name; InputError if arguments are wrong."""
+        where = f"{self.where or self.scheduler_name}: pluginConfig args of"
         instances = {
-            plugin.name: plugin.make(
-                self.args.get(plugin.name), features=self.features, where=self._where_args(plugin.name)
-            )
+            plugin.name: plugin.make(self.args.get(plugin.name), features=self.features, where=f"{where} {plugin.name}")
             for plugin in self.plugins()
         }
         for name in self.uncached & instances.keys():
@@ -93,9 +92,6 @@ class Profile:
             except AttributeError:
                 raise PluginError(f"plugin {name} is not node-local", hint="remove node_local = True") from None
         return instances
-
-    def _where_args(self, plugin: str) -> str:
-        return f"{self.where or self.scheduler_name}: pluginConfig args of {plugin}"
 
     def effective(self, version: Version = DEFAULT) -> dict[str, Any]:
         """Return the profile as an entry of a KubeSchedulerConfiguration that kube-scheduler of ``version`` accepts.
@@ -152,20 +148,18 @@ class SchedulerConfiguration:
 
     def effective(self) -> dict[str, Any]:
         """Return the configuration with all defaults spelled out, ready for YAML."""
+        extenders = [
+            one.model_dump(mode="json", by_alias=True, exclude_none=True) for one in self.profiles[0].extenders
+        ]
         return {
             "apiVersion": configuration.API_VERSION,
             "kind": configuration.KIND,
             "podInitialBackoffSeconds": self.pod_initial_backoff_seconds,
             "podMaxBackoffSeconds": self.pod_max_backoff_seconds,
             "profiles": [profile.effective(self.kubernetes) for profile in self.profiles],
-            **self._effective_extenders(),
+            **({"extenders": extenders} if extenders else {}),
             **({} if self.client_connection is None else {"clientConnection": self.client_connection._asdict()}),
         }
-
-    def _effective_extenders(self) -> dict[str, Any]:
-        extenders = self.profiles[0].extenders
-        dumped = [extender.model_dump(mode="json", by_alias=True, exclude_none=True) for extender in extenders]
-        return {"extenders": dumped} if dumped else {}
 
     def source_hashes(self) -> dict[str, str]:
         """Hash each plugin, file argument and Python extender (by ``urlPrefix``) for the run's identity."""
@@ -181,10 +175,6 @@ class SchedulerConfiguration:
             for plugin in profile.plugins()
             for argument, digest in file_hashes(plugin.cls, profile.args.get(plugin.name)).items()
         }
-
-
-def _default_plugins(version: Version) -> PluginSet:
-    return PluginSet.model_validate({"enabled": version.plugins})
 
 
 def default_configuration(kubernetes: str | None = None) -> SchedulerConfiguration:
@@ -264,7 +254,7 @@ def _profile(
     sets = {point: _without_removed(spec.plugins.at(point), point, version, where) for point in (*POINTS, "multiPoint")}
     found |= {entry.name: as_job_policy(find(entry.name)) for entry in sets["jobs"].enabled}
     switched_off = move_job_policies(sets, find)
-    multi = _merge(_default_plugins(version), sets["multiPoint"])
+    multi = _merge(PluginSet.model_validate({"enabled": version.plugins}), sets["multiPoint"])
     listed = {point: _expand(point, multi, sets[point], find, version, where) for point in POINTS}
     if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
         listed["queueSort"] = (Enabled(find("PrioritySort")),)

@@ -74,7 +74,7 @@ class Explainer:
         nominated = self._nominated()
         via_nominated = nominated is not None and nominated.count > 0
         if via_nominated:
-            looked_at = np.array([name == self._nominated_name for name in self.names], dtype=np.bool_)
+            looked_at = np.array([name == self.pod.nominated_node for name in self.names], dtype=np.bool_)
             feasible = looked_at.copy()
         else:
             looked_at = self._looked_at(feasible)
@@ -108,10 +108,6 @@ class Explainer:
             shortage=find_shortage(self) if nowhere else None,
             planned_by=self.framework.plan.plugin.name if self.framework.plan is not None else "",
         )
-
-    @property
-    def _nominated_name(self) -> str:
-        return self.pod.pod.status.nominated_node_name or ""
 
     def _filtered(self) -> BoolArray:
         """Run every filter on every node and return the feasibility mask, bool[n]."""

@@ -80,7 +80,7 @@ class WhatIf:
         with self.table.fork(quiet=True):
             for row, added in zip(rows.tolist(), pods, strict=True):
                 for pod in added:
-                    self.table.add_pod(pod, self.name(row))
+                    self.table.add_pod(pod, self.table.node_names[row])
             return self._filter(rows)
 
     def _filter(self, rows: IntArray) -> Int32Array:
@@ -96,12 +96,8 @@ class WhatIf:
 
     def rivals(self, row: int) -> list[PodView]:
         """Return pods nominated to a row that the pod has to yield to."""
-        rivals = self.nominator.rivals(self.pod, self.name(row))
+        rivals = self.nominator.rivals(self.pod, self.table.node_names[row])
         return [pod for pod in rivals if self.table.node_of(pod.uid) is None]
-
-    def name(self, row: int) -> str:
-        """Return the name of a row's node."""
-        return self.table.nodes[row].metadata.name or ""
 
 
 class NodeTrial:
@@ -114,7 +110,7 @@ class NodeTrial:
     def __init__(self, what_if: WhatIf, row: int) -> None:
         self._what_if = what_if
         self._row = np.array([row], dtype=np.intp)
-        self._name = what_if.name(row)
+        self._name = what_if.table.node_names[row]
         self._cycle = what_if.cycle.branch()
         self._stale = False
 
