@@ -45,9 +45,14 @@ class Estimates(Options):
     def _short(cls, value: Any) -> Any:
         return {"source": value} if isinstance(value, str) else value
 
+    @property
+    def is_exact(self) -> bool:
+        """Whether there is no random error."""
+        return not self.error and self.spread == 1
+
     def of(self, seconds: float, workload: int, seed: int) -> float:
         """Apply bias and random error to the source's value ``seconds``."""
-        if not self.error and self.spread == 1:
+        if self.is_exact:
             return seconds * self.factor
         key = randomness.key(seed, "estimate", workload)
         uniform, normal = ((randomness.draw(key, counter) + 0.5) / 2**64 for counter in (0, 1))

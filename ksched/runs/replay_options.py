@@ -110,6 +110,11 @@ def make_replay(trace: Trace, options: dict[str, Any], seed: int, *, rows: bool 
     return snapshot(trace, claims=claims)
 
 
+def depends_on_seed(options: Mapping[str, Any]) -> bool:
+    """Return whether :func:`make_replay` draws random numbers for these options."""
+    return options["mode"] == "inflate" or not Estimates.model_validate(options.get("estimates", {})).is_exact
+
+
 def claims_gpus(options: Mapping[str, Any]) -> bool:
     """Return whether resolved options ask for GPUs to be claimed."""
     return options.get("gpus") == "claims"

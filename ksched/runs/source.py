@@ -14,7 +14,7 @@ from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
 from ksched.runs.feature import Setup
 from ksched.runs.recording.samples import Shape
-from ksched.runs.replay_options import claims_gpus, make_replay
+from ksched.runs.replay_options import claims_gpus, depends_on_seed, make_replay
 from ksched.runs.run_spec import RunSpec, TraceWindow
 from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
@@ -38,6 +38,8 @@ class Source(NamedTuple):
         return [obj for obj in self.objects if isinstance(obj, Node)]
 
 
+_MAX_KEPT_PODS = 4096
+"""The arrivals of a kept trace stay in memory up to this size."""
 _kept: dict[tuple[str, str, TraceWindow | None], Trace] = {}
 
 
@@ -81,7 +83,8 @@ def release_trace(trace: Trace) -> None:
 def setup_source(setup: Setup, *, direct: bool) -> Source:
     """Return the objects of the trace that a run replays, for the direct path or the full model."""
     assert setup.replay is not None
-    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), setup.seed, direct and setup.is_timed)
+    seed = setup.seed if depends_on_seed(setup.replay) else 0
+    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), seed, direct and setup.is_timed)
 
 
 @per_trace
@@ -89,6 +92,8 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     """Build the objects of a trace. They are immutable, so runs that differ only in policy share them."""
     named = json.loads(options)
     replay = make_replay(trace, named, seed, rows=rows)
+    if trace.kept_results is not None and replay.pods <= _MAX_KEPT_PODS:
+        replay = replay.kept()
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
     at_start: Sequence[KubeObject] = nodes
     changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []

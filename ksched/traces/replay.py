@@ -199,6 +199,12 @@ class Replay:
     def __iter__(self) -> Iterator[Arrival]:
         return iter(self._make())
 
+    def kept(self) -> Replay:
+        """Return a replay that builds its arrivals once. Each pass gets copies, for the draws of its own seed."""
+        made, arrivals = copy(self), cache(lambda: list(self._make()))
+        made._make = lambda: [arrival.with_objects(arrival.objects) for arrival in arrivals()]
+        return made
+
     def changed(self, change: Callable[[Arrival], Arrival]) -> Replay:
         """Return a replay with ``change`` applied to each arrival."""
         made = copy(self)

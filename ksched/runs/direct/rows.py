@@ -32,12 +32,22 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
 from ksched.tables import PodView, compile_spec
 from ksched.traces.replay import Arrival, PodRows
+from ksched.traces.trace import Trace, per_trace
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
 
 _BATCH = 256
 _NUMBER = attrgetter("number")
+
+
+@per_trace
+def _admitted_specs(trace: Trace, options: str) -> tuple[IdentityCache[PodSpec, Admitted | bool], ...]:
+    """Return the admitted specs of Jobs' pods and of bare ones; False stands for pods that cannot be rows.
+
+    Runs share them: admission reads only the cluster's options and the trace's priority classes.
+    """
+    return IdentityCache(), IdentityCache()
 
 
 class Rows:
@@ -58,8 +68,7 @@ class Rows:
         self._store, self._nodes, self._jobs, self._ledger, self._log = store, nodes, jobs, ledger, recorder.pods
         self._by_uid: dict[str, PodRow] = {}
         self._gangs: dict[Gang, list[Submission]] = {}
-        self._admitted: tuple[IdentityCache[PodSpec, Admitted | bool], ...] = (IdentityCache(), IdentityCache())
-        """For the pods of Jobs and for bare ones; False if they cannot be rows."""
+        self._admitted = _admitted_specs(cluster.setup.trace(), cluster.config.model_dump_json())
         self._unlisted = Unlisted(cluster.kernel, cluster.scheduler, ledger, recorder, store.unlisted, self._ended)
         self._placement = Placement(
             cluster.kernel, cluster.scheduler, recorder, self._unlisted, self._start, self.reveal
