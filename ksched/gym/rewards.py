@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Protocol
 
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.work import WorkMeter, shortfall
+from ksched.report.analysis.work import WorkMeter, did_all_work, shortfall
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.run_spec import RunSpec
@@ -64,13 +64,14 @@ class Episode:
     @cached_property
     def reference(self) -> RunTables:
         """Those of the same run without the agent."""
-        return RunTables(InMemoryRun.of(self.spec, simulate(self.spec, lambda done, total: None)))
+        output = simulate(replace(self.spec, plugin_hashes={}), lambda done, total: None)
+        return RunTables(InMemoryRun.of(self.spec, output))
 
     @cached_property
     def did_less_work(self) -> bool:
         """Whether a replay with times delivered less than the reference, which is simulated only if it may have."""
         ledger = self.simulation.recorder.ledger
-        if ledger is None or ledger.log.all_completed:
+        if ledger is None or ledger.log.all_completed or did_all_work(self.tables.run):
             return False
         meter = WorkMeter()
         meter.add("agent", self.tables)

@@ -12,7 +12,6 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-from ksched.accounting.states import COMPLETED
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics
 from ksched.experiments.file import SEED, Experiment
@@ -26,7 +25,7 @@ from ksched.report.analysis import rules
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.work import first_shortfall, rules_by_seed
+from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.runs.simulation import simulate
@@ -85,8 +84,7 @@ class Judge:
         keys = self._problem.keys
         axes = {**keys["axes"], "policy": {_CANDIDATE: _unpack(candidate, folder)}}
         grid = self._simulate(self._inputs.experiment({**keys, "axes": axes}, _CANDIDATE), _CANDIDATE)
-        # Nobody can have done more than a candidate that completed everything.
-        is_complete = all(map(_completed_everything, _runs_of(grid)))
+        is_complete = all(map(did_all_work, _runs_of(grid)))
         measured = deepcopy(self._values)
         measured.add(grid, per_window=[self._metric], work=not is_complete)
         self._check_fairness(grid, None if is_complete else measured)
@@ -132,11 +130,6 @@ def _runs_of(grid: Grid, workloads: Iterable[str] = ()) -> list[Run]:
     """List the runs on some workloads or on all; the windows of a replay are one."""
     groups = (group for workload in workloads or grid.workloads for group in grid.replays(workload, windows=False))
     return [run for group in groups for runs in group.values() for run in runs.values()]
-
-
-def _completed_everything(run: Run) -> bool:
-    states = run.arrow("replicas", ["state"])["state"].unique().to_pylist()
-    return run.pending_time_meaningful and states == [COMPLETED]
 
 
 def _unpack(candidate: Candidate, folder: Path) -> Any:

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.accounting.arrays import floats, ints, is_in
 from ksched.report.analysis.rules import Rules, combined, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
-from ksched.report.data.results import REPLICA_KEY, RunTables, last_attempts
+from ksched.report.data.results import REPLICA_KEY, Run, RunTables, last_attempts
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale
 
@@ -93,6 +94,23 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
     return None
 
 
+def did_all_work(run: Run) -> bool:
+    """Return True if a run cannot have a :func:`shortfall` against any other. False proves nothing.
+
+    That holds if every job completed, and every service was served by its first pod.
+    """
+    replicas = run.arrow("replicas")
+    lifetime_us = np.minimum(ints(replicas["t_end_us"]), run.t_end_us) - ints(replicas["t_submit_us"])
+    is_service = np.isnan(floats(replicas["nominal_s"])) & (ints(replicas["restarts"]) == 0)
+    had_uptime = _had_uptime(floats(replicas["wait_s"]), lifetime_us / 1e6)
+    served = is_service & had_uptime & is_in(replicas["state"], [states.STILL_RUNNING, states.DELETED])
+    return run.pending_time_meaningful and bool((served | is_in(replicas["state"], [states.COMPLETED])).all())
+
+
+def _had_uptime(wait_s: Any, lifetime_s: Any) -> Any:
+    return wait_s <= (1 - MIN_UPTIME) * lifetime_s
+
+
 def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Shortfall] | None:
     """Return the first workload on which a policy did less work than another, with the shortfall."""
     behind = ((workload, shortfall(work, other.get(workload, {}))) for workload, work in mine.items())
@@ -124,7 +142,7 @@ class WorkMeter:
         replicas, timed = run.replicas, run.run.pending_time_meaningful
         lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
         running = replicas["state"] == states.STILL_RUNNING
-        deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
+        deleted_in_service = (replicas["state"] == states.DELETED) & _had_uptime(replicas["wait_s"], lifetime)
         never_ran = run.optional("never_ran")
         columns = {
             **{name: replicas[name] for name in ("nominal_s", "useful_s", *REQUEST.values())},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.report.analysis.work import Work, WorkMeter, shortfall
+from ksched.report.analysis.work import Work, WorkMeter, did_all_work, shortfall
 from ksched.report.page import summary
 from ksched.report.page.headlines import Column
 from ksched.report.page.leaders import leaders, ranks
@@ -49,6 +49,13 @@ TIMED = {
 @pytest.mark.slow
 def test_less_work_in_timed_replays(a, b, expected):
     assert behind(a, b) == expected
+
+
+@pytest.mark.parametrize("pod", [SMALL, HUGE, RUNNING, SERVICE, KILLED, NEVER, SERVICE | LATE, SERVICE | VERY_LATE])
+def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
+    run, meter = small_run([SMALL, pod], [{}], end_us=1000), WorkMeter()
+    meter.add("own", run)
+    assert did_all_work(run.run) == (meter.measure()["own"][:3] == (1, 1, 0))
 
 
 def test_ending_sooner_beside_a_service_is_not_less_work():
