@@ -15,7 +15,8 @@ from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.jobs.capacity import count_fitting
-from ksched.tables import NodeView, PodView, SpecInfo
+from ksched.framework.protocols import is_shipped
+from ksched.tables import IMAGES, NODE, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import IntArray
 from ksched.tables.changes import Rows
 
@@ -36,29 +37,55 @@ class DirectChoice:
         self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
         self._by_spec: dict[SpecInfo, SignatureEntry] = {}
+        self._may_skip_scores = check is None and all(is_shipped(plugin) for plugin, _ in cache.plugins.scores)
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
         entry = self._cache.entry(pod)
+        return entry if entry.totals is not None and self._filters_are_cached(entry, pod) else None
+
+    def _filters_are_cached(self, entry: SignatureEntry, pod: PodView) -> bool:
         calls = entry.uncached
-        if entry.totals is None or calls is None or not calls.filters_are_cached:
-            return None
-        if calls.contents != (self._objects.kinds_seen, self._table.counts.any_terms) or self._nominator.concerns(pod):
-            return None
-        return None if calls.selective and any(plugin.concerns(pod) for plugin in calls.selective) else entry
+        if calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
+            return False
+        is_current = calls.contents == (self._objects.kinds_seen, self._table.counts.any_terms)
+        return is_current and not (calls.selective and any(plugin.concerns(pod) for plugin in calls.selective))
+
+    def _fits_only_node(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> bool:
+        """Return whether a pod is certain to get the only node. Once the filters have passed, its requests decide."""
+        table, cache = self._table, self._cache
+        entry, version = cache.entry(pod), table.logs[NODE].position + table.logs[IMAGES].position
+        if entry.uncached is None:
+            self._framework.evaluation(pod, new_cycle(self._framework, pod))  # finds the plugins that are not cached
+        if not self._filters_are_cached(entry, pod):
+            return False
+        if entry.sufficient is None or entry.sufficient[0] != version:
+            labels_read = cache.labels_read.version
+            entry.filter()
+            if cache.labels_read.version != labels_read:
+                cache.forget()
+                return False
+            if entry.count and (plugin := entry.resource_filter(alone=True)) is not None:
+                amounts = call_plugin(plugin, "required_resources", pod)
+                entry.sufficient = version, [(table.resource_row(name), amount) for name, amount in amounts.items()]
+            return bool(entry.count)
+        size, used = table.allocatable.item, table.requested.item
+        return all(size(at, 0) - used(at, 0) >= amount for at, amount in entry.sufficient[1])
 
     def row(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> int | None:
         """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
 
         ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state.
         """
+        if self._table.n == 1 and self._may_skip_scores and self._fits_only_node(pod, new_cycle):
+            return 0
         entry = self.entry(pod)
         if entry is None or (self._check is not None and not self._check.lets_pass()):
             return None
         tied, calls = self._cache.best_rows(entry, needs_scores=False), entry.uncached
         if tied is None or not len(tied):
             return None
-        if calls is not None and calls.calls_scores and not (calls.scores_are_pure and self._table.n == 1):
+        if calls is not None and calls.calls_scores:
             tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
         if len(tied) == 1:
             return int(tied[0])

@@ -57,6 +57,8 @@ class SignatureEntry(CachedResults):
         self.uncached: UncachedCalls | None = None
         self.totals: StateTotals | None = None
         """Replaces :meth:`filter` and :meth:`score` where it can. Those then catch up when they are next called."""
+        self.sufficient: tuple[int, list[tuple[int, int]]] | None = None
+        """For a cluster of one node: a version of it, and the free amounts by resource row with which it passes."""
         self.nodes_version = -1
         """The version of the Node objects when the entry was last scored."""
         self.first: Int32Array = np.array([], dtype=np.int32)
