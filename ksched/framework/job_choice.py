@@ -8,6 +8,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.errors import PluginError
+from ksched.framework.jobs.capacity import Capacity
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
 from ksched.framework.observation import Float32Array
@@ -70,6 +71,7 @@ class JobChooser:
     window = WINDOW
     saves_work = False
     _version: object = None
+    _shapes = 0
 
     def choose(self, state: dict[str, Float32Array], mask: BoolArray) -> int:
         """Choose the job to start next.
@@ -94,18 +96,18 @@ class JobChooser:
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Start the chosen jobs."""
+        plan.only_starts += type(self).plan_jobs is JobChooser.plan_jobs
         rows = plan.waiting.nonzero()[0]
         failed: list[int] = []
+        observer = None
         while len(rows):
             fits = plan.may_fit_on_nodes(rows)
             if failed:
                 fits &= ~np.isin(rows, failed)
             if not np.count_nonzero(fits):
                 return
-            table = plan.capacity.table
-            if (version := (plan.capacity.resources, table.structure, table.logs[NODE].position)) != self._version:
-                self._version, self._shares = version, _unit_shares(plan.capacity.resources, nodes)
-            row = self._next_row(_observe(plan, jobs, self._shares, rows, fits, self.window), jobs)
+            observer = observer or _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
+            row = self._next_row(observer.choice(rows, fits, self.window), jobs)
             if row is None:
                 return
             if plan.start(row):
@@ -113,37 +115,55 @@ class JobChooser:
             else:  # the mask does not cover topology constraints, or gangs whose pods differ
                 failed.append(row)
 
+    def _shape_shares(self, capacity: Capacity, nodes: NodeView) -> FloatArray:
+        """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
+        table = capacity.table
+        if (version := (capacity.resources, table.structure, table.logs[NODE].position)) != self._version:
+            total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
+            units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in capacity.resources]
+            self._version, self._unit_shares, self._shapes = version, np.array(units) / total, 0
+        if self._shapes != len(capacity.examples):
+            self._shapes, self._shares = len(capacity.examples), capacity.requests @ self._unit_shares
+        return np.asarray(self._shares)
+
 
 def is_valid(action: int | np.integer, mask: BoolArray) -> bool:
     """Return whether an action is in range and its mask is True."""
     return bool(0 <= action < len(mask) and mask[action])
 
 
-def _observe(plan: JobPlan, jobs: JobTable, shares: FloatArray, rows: IntArray, fits: BoolArray, window: int) -> Choice:
-    """Build the observation of the waiting ``rows``. ``shares`` are those of :func:`_unit_shares`."""
-    sizes, waiting, left_s = plan.sizes, len(rows), jobs.left_s
-    if waiting > window:
-        shown = np.sort(np.argsort(~fits, kind="stable")[:window])
-        rows, fits = rows[shown], fits[shown]
-    count, ends = len(rows), left_s[sizes > 0].tolist()
-    mask = np.zeros(window + 1, dtype=np.bool_)
-    mask[:count], mask[window] = fits, bool(ends)
-    pod_shares, priority = plan.capacity.requests.take(jobs.shape, axis=0) @ shares, jobs.priority[rows]
-    table = np.zeros((window, len(JOB_COLUMNS)), dtype=np.float32)
-    table[:count, 0] = fits
-    times = np.array([plan.now_s - (jobs.submit_s + jobs.ran_s), left_s]).take(rows, axis=1)
-    table[:count, 1:3] = np.log1p(times.T) / _LOG_LONGEST
-    table[:count, 3:6] = (pod_shares * (jobs.pods - sizes)[:, None]).take(rows, axis=0)
-    table[:count, 6] = 0.5 + priority / (2 * (abs(priority) + _PRIORITY_SCALE))
-    np.minimum(np.maximum(table, 0, out=table), 1, out=table)
-    free = [max(1 - used, 0) for used in (sizes @ pod_shares).tolist()]
-    next_end = min(math.log1p(min(ends, default=math.inf)) / _LOG_LONGEST, 1)
-    cluster = np.array([*free, waiting / (waiting + window), next_end], dtype=np.float32)
-    return Choice({"cluster": cluster, "jobs": table}, mask, rows)
+class _Observer:
+    """Builds the observations of one plan. What its starts do not change is computed once, for all jobs."""
 
+    def __init__(self, plan: JobPlan, jobs: JobTable, shape_shares: FloatArray) -> None:
+        self._sizes, self._pods, self._left_s = plan.sizes, jobs.pods, jobs.left_s
+        self._columns = columns = np.empty((len(JOB_COLUMNS), len(jobs)))
+        np.subtract(plan.now_s, jobs.submit_s + jobs.ran_s, columns[1])
+        columns[2] = self._left_s
+        columns[3:6] = shape_shares.take(jobs.shape, 0).T
+        if np.count_nonzero(priority := jobs.priority):
+            columns[6] = 0.5 + priority / (2 * (abs(priority) + _PRIORITY_SCALE))
+        else:
+            columns[6] = 0.5
 
-def _unit_shares(resources: tuple[str, ...], nodes: NodeView) -> FloatArray:
-    """Return the share of the cluster's cpu, memory and GPUs that a unit of each resource is."""
-    total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
-    units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in resources]
-    return np.asarray(np.array(units) / total)
+    def choice(self, rows: IntArray, fits: BoolArray, window: int) -> Choice:
+        """Observe the waiting ``rows``."""
+        sizes, waiting = self._sizes, len(rows)
+        if waiting > window:
+            shown = (~fits).argsort(kind="stable")[:window]
+            shown.sort()
+            rows, fits = rows[shown], fits[shown]
+        count, ends = len(rows), self._left_s[sizes.nonzero()].tolist()
+        mask = np.zeros(window + 1, np.bool_)
+        mask[:count], mask[window] = fits, bool(ends)
+        columns = self._columns.take(rows, 1)
+        times, shares = columns[1:3], columns[3:6]
+        columns[0] = fits
+        np.divide(np.log1p(np.maximum(times, 0, out=times), times), _LOG_LONGEST, times)
+        shares *= (self._pods - sizes)[rows]
+        table = np.zeros((window, len(JOB_COLUMNS)), np.float32)
+        table[:count] = np.minimum(columns, 1, out=columns).T
+        free = [max(1 - used, 0) for used in self._columns[3:6].dot(sizes).tolist()]
+        next_end = min(math.log1p(min(ends, default=math.inf)) / _LOG_LONGEST, 1)
+        cluster = np.array([*free, waiting / (waiting + window), next_end], np.float32)
+        return Choice({"cluster": cluster, "jobs": table}, mask, rows)

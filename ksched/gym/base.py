@@ -45,25 +45,28 @@ class PausedRun:
             raise InputError("this run has several schedulers, but an agent supports only one", where=CALLER)
         self.simulation = simulation
         self.mask: BoolArray | None = None
-        self._since, self._waited = simulation.cluster.kernel.now, 0
+        self._kernel = simulation.cluster.kernel
+        self._since, self._waited = self._kernel.now, 0
         self.decision: Decision | None = None
         self.job: str | None = None
         simulation.retry_in_bulk()
+        jobs, recorder = simulation.scheduler.jobs, simulation.recorder
+        if jobs is not None and not (recorder.takes_samples or jobs.reports.as_attempts):
+            jobs.reports.reports_waits = simulation.scheduler.cluster.stores_conditions  # no table will be read
 
     def advance(self, action: int) -> tuple[int, int]:
         """Apply an action, valid or not, and run to the next decision. Return the time and wait that passed (ns)."""
         with ignoring_division_by_zero:
             self._act(action)
-        now = self.simulation.cluster.kernel.now
+        now = self._kernel.now
         passed, self._since, self._waited = (now - self._since, self._waited), now, 0
         return passed
 
     def _next_event(self) -> bool:
         """Process an event, and return whether the run goes on. The events that pause it take no time."""
-        kernel = self.simulation.cluster.kernel
-        waiting, before = self.waiting(), kernel.now
+        waiting, before = self.waiting(), self._kernel.now
         goes_on = self.simulation.step()
-        self._waited += waiting * (kernel.now - before)
+        self._waited += waiting * (self._kernel.now - before)
         return goes_on
 
     def _act(self, action: int) -> None:
@@ -170,8 +173,10 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self.close()
         spec, setup = replace(self._spec, plugin_hashes={}), self._setup  # its plugins are loaded and cannot change
         direct = not (self._needs_full_model or any(full_model_reasons(setup)))
+        sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero:
-            self._run = run = self._paused(Simulation(spec, lambda done, total: None, setup=setup, direct=direct))
+            simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
+            self._run = run = self._paused(simulation)
         for action in self._taken:
             run.advance(action)
         return run
@@ -181,18 +186,9 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         if run.mask is not None:
             invalid = not is_valid(action, run.mask)
             elapsed, waited = run.advance(action)
-            reward = self._reward.after(
-                Step(
-                    number=len(self._taken) + 1,
-                    decision=run.decision,
-                    elapsed_s=elapsed / SECOND,
-                    waited_s=waited / SECOND,
-                    waiting=run.waiting(),
-                    pods=simulation.pods,
-                    nodes=NodeView(simulation.scheduler.cache.table),
-                    job=run.job,
-                )
-            )
+            times, nodes = (elapsed / SECOND, waited / SECOND), NodeView(simulation.scheduler.cache.table)
+            step = Step(len(self._taken) + 1, run.decision, *times, run.waiting(), simulation.pods, nodes, run.job)
+            reward = self._reward.after(step)
         (state, info), over = self._observe(run), run.mask is None
         info["invalid_action"] = invalid
         truncated = over and simulation.reached_horizon

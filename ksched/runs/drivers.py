@@ -152,7 +152,8 @@ class Timestamp(Driver):
         self._step_ns = max(1, (last if horizon is None else min(last, horizon)) // SAMPLES)
         self._samples = 0
         self._wait_for_next()
-        self._sample()
+        if self.recorder.takes_samples:
+            self._sample()
 
     def _wait_for_next(self) -> None:
         arrival = next(self._arrivals, None)

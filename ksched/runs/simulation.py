@@ -131,6 +131,7 @@ class Simulation:
         *,
         setup: Setup | None = None,
         direct: bool = False,
+        takes_samples: bool = True,
     ) -> None:
         setup = setup or _setup(spec)
         self._trace = trace = setup.trace()
@@ -156,6 +157,7 @@ class Simulation:
             spec.folder,
             decisions=options.get("decisions", "all"),
             requests=requests,
+            takes_samples=takes_samples,
         )
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)

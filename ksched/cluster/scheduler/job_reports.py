@@ -38,6 +38,7 @@ class JobReports:
         self.on_event: list[Callable[[JobEvent], object]] = []
         self.as_attempts = True
         """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""
+        self.reports_waits = True
         self.attempts: dict[str, int] = {}
         """Attempts of pods that are outside the scheduling queue, by uid."""
         self.latest: tuple[JobPlan, JobTable] | None = None
@@ -65,13 +66,15 @@ class JobReports:
         """Report the jobs that a plan leaves waiting for a new reason."""
         reported = self._planner.store.memory[_REPORTED][0]
         self.latest, self.version = (plan, jobs), self.version + 1
+        if not self.reports_waits:
+            return
         for row in ((plan.sizes < jobs.pods) & (reported[jobs.slots] != plan.reasons)).nonzero()[0].tolist():
             self._report_wait(jobs.record(row), plan.reasons.item(row), plan.sizes.item(row))
 
     def report_arrivals(self, jobs: Iterable[Job]) -> None:
         """Report new jobs that wait without a plan."""
         self.version += 1
-        for job in sorted(jobs, key=lambda job: job.id):
+        for job in sorted(jobs, key=lambda job: job.id) if self.reports_waits else ():
             self._report_wait(job, 0, 0)
 
     def _report_wait(self, job: Job, code: int, size: int) -> None:

@@ -109,13 +109,15 @@ class Shortages:
             return None
         self._reserve(known_kinds)
         requests = self._requests.take(kinds, axis=1)
-        free = (table.allocatable.take(changed, axis=1) - table.requested.take(changed, axis=1)).take(
-            self._rows, axis=0
-        )
-        # An overcommitted node still has room for a request of zero.
-        is_short = (requests[:, np.newaxis] > np.maximum(free, 0)[:, :, np.newaxis]).any(axis=0)
-        persists: BoolArray = np.asarray(is_short.all(axis=0) if len(changed) else requests.any(axis=0))
+        persists: BoolArray
+        if len(changed):
+            free = (table.allocatable.take(changed, 1) - table.requested.take(changed, 1)).take(self._rows, 0)
+            # An overcommitted node still has room for a request of zero.
+            is_short = np.logical_or.reduce(requests[:, np.newaxis] > np.maximum(free, 0)[:, :, np.newaxis])
+            persists = np.logical_and.reduce(is_short)
+        else:
+            persists = np.logical_or.reduce(requests)
         lowest = min([priority for priority, pods in table.priorities.items() if pods], default=self._highest_priority)
         if lowest < self._highest_priority:  # some may preempt
             persists &= self._priorities[kinds] <= lowest
-        return persists
+        return np.asarray(persists)

@@ -83,6 +83,7 @@ class Recorder:
         *,
         decisions: str = "all",
         requests: RequestRate | None = None,
+        takes_samples: bool = True,
     ) -> None:
         self._folder = folder
         self._kernel = cluster.kernel
@@ -95,6 +96,8 @@ class Recorder:
         """Whether scheduling attempts get rows. Otherwise they are only counted."""
         self.failures = (FailureLog if self.keeps_decisions else CauseLog)(self.decisions, self.pods, self.requests)
         self.samples = SampleLog(StateSampler(table, shapes))
+        self.takes_samples = takes_samples
+        """Whether a timed replay is sampled periodically, and not only at its end."""
         self._last_sample = (-1, 0, 0)
         self._probes = probes
         self._probed = array("q")

@@ -38,8 +38,8 @@ class Shortest(JobChooser):
 SHORTEST = Shortest()
 
 
-def episode(env, choose=SHORTEST.choose):
-    (state, info), total, ends = env.reset(seed=1), 0.0, (False, False)
+def episode(env, choose=SHORTEST.choose, seed=1):
+    (state, info), total, ends = env.reset(seed=seed), 0.0, (False, False)
     while not any(ends):
         state, reward, *ends, info = env.step(choose(state, info["action_mask"]))
         total += reward
@@ -86,6 +86,22 @@ def test_the_return_is_the_mean_wait_of_the_same_policy_as_a_plugin():
     result = ksched.evaluate([Shortest, "ShortestJobFirst"], JOBS, nodes=NODES, replay=REPLAY, progress=False)
     assert result.summary("job_wait_mean")["job_wait_mean"].tolist() == [(30 + 99) / 5] * 2
     assert episode(make())[0] == episode(make(reward="job_wait_mean"))[0] == pytest.approx(-(30 + 99) / 5)
+
+
+@pytest.mark.parametrize("estimates", ["run-time", {"error": 0.5}])
+@pytest.mark.slow
+def test_an_episode_does_not_depend_on_earlier_ones(estimates):
+    def states(env, seed):
+        seen = []
+        episode(env, lambda state, mask: seen.append(state) or mask.argmax(), seed)
+        return seen
+
+    workload, keys = {"generate": {"nodes": 6, "pods": 40}}, {"action": "job", "replay": {"estimates": estimates}}
+    used = ksched.gym.make(workload, **keys)
+    first, second = states(used, 1), states(used, 2)
+    ksched.runs.source.release_trace(used.unwrapped._setup.trace())
+    np.testing.assert_equal(second, states(ksched.gym.make(workload, **keys), 2))
+    assert estimates == "run-time" or first[0]["jobs"][0, 2] != second[0]["jobs"][0, 2]
 
 
 def test_refusing_a_job_does_not_pay():
