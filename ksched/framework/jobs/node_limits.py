@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from functools import partial
 from operator import ne
 from typing import NamedTuple
@@ -10,6 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.framework.cycle import Cycle
+from ksched.framework.events import NODE, POD, Action, ClusterEvent, EventToRegister
 from ksched.framework.protocols import Reject
 from ksched.framework.status import Status
 from ksched.objects import Node
@@ -58,6 +59,15 @@ class PlannedNodes:
     def concerns(self, pod: PodView) -> bool:
         """Return whether a plan restricts the pod's nodes."""
         return pod.uid in self.limits or pod.uid in self.labels
+
+    def events_to_register(self) -> Sequence[EventToRegister]:
+        """Retry when a node is added or relabelled, or a pod leaves its node.
+
+        A binding must not count: a gang that preempts in vain would be retried as soon as its victim's replacement is
+        bound, and preempt that too.
+        """
+        nodes = ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE_LABEL)
+        return EventToRegister(nodes), EventToRegister(ClusterEvent(POD, Action.DELETE))
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
         return None if self.concerns(pod) else _SKIP

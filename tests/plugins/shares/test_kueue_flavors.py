@@ -197,6 +197,21 @@ def test_an_admitted_pod_waits_while_the_nodes_of_its_flavor_are_full(plugins):
     assert places(cluster, until=150) == "spot"
 
 
+def test_a_pod_that_waits_for_the_nodes_of_its_flavor_is_not_retried_when_another_pod_is_bound():
+    cluster = cluster_of(manifests(group(spot=2)), spot=1)
+    assert places(cluster, queued("a"), queued("b")) == "spot -"
+    before = len(cluster.decisions)
+    assert places(cluster, pod("c", {}), until=30) == "spot - other"
+    assert [decision.pod.name for decision in cluster.decisions[before:]] == ["c"]
+
+
+def test_a_pod_is_retried_when_a_node_gets_the_labels_of_its_flavor():
+    cluster = cluster_of(manifests(group(spot=2)), spot=1)
+    assert places(cluster, queued("a"), queued("b")) == "spot -"
+    cluster.apply(make_node("main", labels={"pool": "spot"}))
+    assert places(cluster, until=30) == "spot main"
+
+
 def test_the_later_pods_of_a_job_keep_its_flavor():
     cluster = cluster_of(manifests(group(spot=1, main=1)))
     assert places(cluster, queued("a", run="30s")) == "spot"
