@@ -54,7 +54,7 @@ def report(
         beside = compare_with(comparison, published) if published is not None else None
     printed = _print_table(comparison, None if baseline is None else [])
     # Another baseline needs new simulations, which must not delay the verdict.
-    divergence = _divergence(directory, comparison) if baseline is not None else None
+    divergence = _divergence(directory, comparison.compared[0], baseline) if baseline is not None else None
     for line in divergence_lines(comparison, divergence or []):
         Console().print(line, width=printed.width)
     with Console(stderr=True).status("drawing the report"):
@@ -143,15 +143,14 @@ def _print_page(page: Path) -> None:
     Console().print(f"\nreport: {page}", markup=False, highlight=False, soft_wrap=True)
 
 
-def _divergence(directory: Path, comparison: Comparison) -> list[dict[str, Any]]:
+def _divergence(directory: Path, axis: str, baseline: str) -> list[dict[str, Any]]:
     """Find the first divergences from another baseline; none if the traces are gone."""
     from ksched.inspection.divergence import divergences
 
-    axis = comparison.compared[0]
     try:
-        return divergences(directory, {axis: comparison.baseline})
+        return divergences(directory, {axis: baseline})
     except InputError as error:
-        Console(stderr=True).print(f"divergence from {comparison.baseline} omitted: {error.message}")
+        Console(stderr=True).print(f"divergence from {baseline} omitted: {error.message}")
         return []
 
 

@@ -55,7 +55,7 @@ from ksched.experiments.worker_process import SPAWN, begin_worker
 from ksched.inspection.explain import RunExplainer
 from ksched.inspection.recall import bindings, recall
 from ksched.inspection.recorded_choices import Choice, RecordedChoices
-from ksched.inspection.reopen import RecordedRun, cells_of, read_table
+from ksched.inspection.reopen import RecordedRun, cells_of, check_known, read_table
 from ksched.inspection.side_by_side import Row, compared
 from ksched.result_directory.layout import ResultDirectory, read_json
 
@@ -116,6 +116,9 @@ def divergences(
         One entry per policy and workload. ``help(ksched.inspection.divergence)`` lists the keys. The list is empty
         if the baseline has no finished run.
 
+    Raises:
+        InputError: The baseline names an unknown axis or value.
+
     Examples:
         >>> (entry,) = ksched.divergences("results/example")
         >>> entry["decision"], entry["node"], entry["baseline_node"]
@@ -124,6 +127,7 @@ def divergences(
     directory = results if isinstance(results, ResultDirectory) else ResultDirectory(Path(results))
     pairs = list(_pairs(directory, baseline))
     if baseline is not None:
+        check_known(directory, {axis: str(value) for axis, value in baseline.items()}, cells_of(directory))
         return _entries(pairs[:MOST])
     key = sha256(canonical_json([VERSION, [[p.run.run_id, p.baseline.run_id, dict(p.run.axes)] for p in pairs]]))
     kept = read_json(directory.root / FILE)

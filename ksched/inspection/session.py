@@ -41,6 +41,11 @@ class RunSession:
     """A run that is paused before one of its decisions.
 
     Create one with :func:`open_run`, :func:`start_run` or :func:`start_trace`. ``spec`` holds the run's inputs.
+
+    Examples:
+        >>> session = ksched.open_run("results/example", policy="pack")
+        >>> session.step().node, session.position
+        ('t4-0', 1)
     """
 
     def __init__(
@@ -128,7 +133,11 @@ class RunSession:
     # -- going on -------------------------------------------------------------------------------------------
 
     def step(self) -> Decision:
-        """Make the next decision, advance to just before the following one, and return the decision."""
+        """Make the next decision, advance to just before the following one, and return the decision.
+
+        Raises:
+            InputError: The run is over, or the decision differs from the recorded one.
+        """
         self._held()
         position = self.position
         self._scheduler.decide()
@@ -249,7 +258,11 @@ class RunSession:
     # -- asking ---------------------------------------------------------------------------------------------
 
     def explain(self, *, fit_on: Iterable[str] = ()) -> Explanation:
-        """Explain the next pod's filter and score results; ``fit_on`` is as in :func:`ksched.explain`."""
+        """Explain the next pod's filter and score results; ``fit_on`` is as in :func:`ksched.explain`.
+
+        Raises:
+            InputError: The run is over, or a node is unknown.
+        """
         return self._explained(None, fit_on)
 
     def what_if(

@@ -51,6 +51,12 @@ class Capacity:
         given: The workload's own node count or load.
         directory: The folder with a result directory for each size or load.
         notes: What the import of the workload inferred, changed or left out.
+
+    Examples:
+        >>> jobs, nodes = [{"submit": 0, "run": 100, "cpu": 4}] * 3, [{"name": "n", "cpu": 4}]
+        >>> found = ksched.capacity({"default": {}}, jobs, nodes=nodes, target="job_wait_p95<=10s", progress=False)
+        >>> found.curve.query("meets")["nodes"].tolist()[0]
+        3
     """
 
     answers: Mapping[str, Answer]

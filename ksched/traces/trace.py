@@ -28,7 +28,13 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 
 class Trace:
-    """A workload trace: a ``manifest`` and Arrow tables in the canonical format. ``where`` names it in messages."""
+    """A workload trace: a ``manifest`` and Arrow tables in the canonical format. ``where`` names it in messages.
+
+    Examples:
+        >>> trace = ksched.load_trace("quickstart")
+        >>> trace.pods.num_rows, trace.table("usage")
+        (3000, None)
+    """
 
     def __init__(self, manifest: Manifest, where: str, load: Callable[[str], pa.Table | None]) -> None:
         self.manifest = manifest
@@ -41,7 +47,16 @@ class Trace:
 
     @classmethod
     def from_tables(cls, manifest: Manifest, tables: Mapping[str, pa.Table], where: str) -> Trace:
-        """Build and validate a trace from tables in memory. Empty optional tables are dropped."""
+        """Build and validate a trace from tables in memory. Empty optional tables are dropped.
+
+        Args:
+            manifest: Its manifest; ``rows`` is filled in.
+            tables: The tables by name, at least ``nodes``, ``workloads`` and ``pods``.
+            where: Its name in messages.
+
+        Raises:
+            InputError: A table is missing or invalid.
+        """
         done = {}
         for name, table in tables.items():
             if table.num_rows or TABLES[name].required:

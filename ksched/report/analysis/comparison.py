@@ -111,6 +111,11 @@ class Comparison:
         variants: The axes whose values make variants of policies.
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
             ``per_replay`` then hold the value of all windows measured together.
+
+    Examples:
+        >>> comparison = ksched.compare(ksched.open_results("results/example"))
+        >>> comparison.policies, round(comparison.mean("pack", "generated", "job_wait_mean"), 1)
+        (('default', 'pack'), 41.2)
     """
 
     results: Results
@@ -152,7 +157,7 @@ class Comparison:
         return self._grid.policy_of(axes) if self._grid else joined(axes, self.compared)
 
     def estimate(self, policy: str, workload: str, metric: str, part: str = "") -> Estimate | None:
-        """Return the estimate behind a row of ``frame``."""
+        """Return the estimate behind a :meth:`row`, or None if there is no such row."""
         return self._estimates.get((policy, workload, metric, part))
 
     def tables(self, run: Run) -> RunTables:
@@ -189,7 +194,7 @@ class Comparison:
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
     def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
-        """Return the policies that did more work than this one. A policy with any is never named the winner."""
+        """Map each policy that did more work than this one to the gap. A policy with any is never named the winner."""
         own = self.work.get((policy, workload), {})
         gaps = {other: shortfall(own, self.work.get((other, workload), {})) for other in self.policies}
         return {other: gap for other, gap in gaps.items() if gap}
@@ -227,7 +232,7 @@ class Comparison:
         return self._rows.get((policy, workload, metric, part))
 
     def mean(self, policy: str, workload: str, metric: str, part: str = "") -> float:
-        """Return a policy's own mean over its seeds; NaN where not defined, or where it placed no pod."""
+        """Return a policy's own mean over seeds, selected as in :meth:`row`; NaN if undefined or it placed no pod."""
         if (policy, workload) in self.refusals and metric not in STILL_COMPARED:
             return math.nan
         return self._means.get((policy, workload, metric, part), math.nan)
@@ -238,7 +243,7 @@ class Comparison:
         return len({_shape(list(self.differences(policy, workload, *key).values())) for key in tested} - {()})
 
     def differences(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, float]:
-        """Map each seed to its difference from the baseline; empty without pairs."""
+        """Map each seed to its difference from the baseline, selected as in :meth:`row`; empty without pairs."""
         return self._differences.get((policy, workload, metric, part), {})
 
     def summary(self) -> pd.DataFrame:

@@ -32,7 +32,12 @@ _FONT = "system-ui, -apple-system, 'Segoe UI', Roboto, 'Helvetica Neue', Arial, 
 
 @dataclass(frozen=True)
 class Figure:
-    """A chart: ``name`` (file-safe, unique in its workload), title, caption, Vega-Lite spec with its data inside."""
+    """A chart: ``name`` (file-safe, unique in its workload), title, caption, Vega-Lite spec with its data inside.
+
+    Examples:
+        >>> ksched.report.plot("results/example", "jct_cdf").save("jct.svg").name
+        'jct.svg'
+    """
 
     name: str
     title: str
@@ -51,6 +56,9 @@ class Figure:
 
     def save(self, path: Path | str, *, width: float = COLUMN_WIDTH) -> Path:
         """Write a ``.pdf``, ``.svg`` or ``.png`` file, ``width`` inches wide with text of at least 7 pt.
+
+        Returns:
+            The file's path.
 
         Raises:
             InputError: The suffix or width is not supported, or the file cannot be written.

@@ -32,7 +32,7 @@ from ksched.accounting import derive_accounts, held_node, states
 from ksched.errors import InputError, nearest
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.report.data.windows import row_times, whole_replay
-from ksched.result_directory.axes import axis_columns, displaced_columns, result_columns
+from ksched.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.result_directory.frames import to_pandas
 from ksched.result_directory.layout import TABLES, read_json
 
@@ -70,7 +70,13 @@ _REQUIRED = {
 
 @dataclass(frozen=True)
 class Run:
-    """One finished run as one cell of the experiment's grid. ``axes`` maps axis name to value name, seed included."""
+    """One finished run as one cell of the experiment's grid. ``axes`` maps axis name to value name, seed included.
+
+    Examples:
+        >>> run = ksched.open_results("results/example").finished[0]
+        >>> run.axes["policy"], len(run.table("pods"))
+        ('default', 40)
+    """
 
     path: Path
     run_id: str
@@ -103,10 +109,7 @@ class Run:
         return bool(self.replicate.get("continuous"))
 
     def arrow(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
-        """Read one table of this run as Arrow. Raise InputError when it is missing, damaged or lacks a column.
-
-        For runs stored without them, ``jobs`` and ``replicas`` are derived from ``pods``.
-        """
+        """Read a table like :meth:`table`, as Arrow."""
         if table not in _ACCOUNTS or table in self.counts:
             return self._read(table, columns)
         derived = self._derive_accounts()[table]
@@ -154,7 +157,15 @@ class Run:
             ) from error
 
     def table(self, table: str, columns: Sequence[str] | None = None) -> pd.DataFrame:
-        """Read one table of this run as a DataFrame; nullable integers stay exact (pandas Int64)."""
+        """Read one table of this run as a DataFrame; nullable integers stay exact (pandas Int64).
+
+        Args:
+            table: The table's name. For runs stored without them, ``jobs`` and ``replicas`` are derived from ``pods``.
+            columns: The columns to read; by default all.
+
+        Raises:
+            InputError: The table is missing or damaged, or lacks a column.
+        """
         return to_pandas(self.arrow(table, columns))
 
 
@@ -201,7 +212,13 @@ class FailedRun:
 
 
 class RunTables:
-    """The tables of one run as metrics see them: each is read once, on first use."""
+    """The tables of one run as metrics see them: each is read once, on first use.
+
+    Examples:
+        >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
+        >>> len(run.jobs), run.resources
+        (38, ('cpu', 'memory', 'gpu'))
+    """
 
     def __init__(self, run: Run) -> None:
         self.run = run
@@ -446,7 +463,12 @@ def once_a_run(compute: F) -> F:
 
 
 class Results:
-    """An opened result directory. Make one with :func:`open_results`."""
+    """An opened result directory. Make one with :func:`open_results`.
+
+    Examples:
+        >>> ksched.open_results("results/example").runs["status"].tolist()
+        ['finished', 'finished']
+    """
 
     def __init__(
         self,
@@ -497,7 +519,7 @@ class Results:
         return f"{self.directory / 'experiment.yaml'}: {key}"
 
     def of_seeds(self, seeds: Sequence[str]) -> Results:
-        """Restrict the results to some seeds."""
+        """Return the results of some seeds, given by their names in ``axes["seed"]``."""
         kept = set(seeds)
         return Results(
             self.directory,
@@ -563,7 +585,7 @@ class Results:
             The rows, with the axes as leading columns, named as in :attr:`axis_columns`.
 
         Raises:
-            InputError: An axis or column is unknown, or no run has the table.
+            InputError: An axis, value or column is unknown, or no run has the table.
 
         Examples:
             >>> ksched.open_results("results/example").table("pods", ["node"], policy="pack").head(2)
@@ -571,14 +593,11 @@ class Results:
             0   pack  generated   42   t4-0
             1   pack  generated   42  cpu-0
         """
-        for axis in where:
-            if axis not in self.axes:
-                guess = nearest(axis, self.axes)
-                raise InputError(
-                    f"there is no axis {axis!r}",
-                    where=str(self.directory),
-                    hint=f"did you mean {guess!r}?" if guess else f"axes: {', '.join(self.axes)}",
-                )
+        planned = _written_axes(self.plan, self.experiment)
+        for axis, value in where.items():
+            check_axis(self.axes, axis, where=str(self.directory))
+            known = dict.fromkeys([*self.axes[axis], *planned.get(axis, ())])
+            check_value(axis, known, str(value), where=str(self.directory))
         frames = []
         runs = [run for run in self.finished if all(run.axes.get(axis) == str(value) for axis, value in where.items())]
         if name not in _ACCOUNTS:

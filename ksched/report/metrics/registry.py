@@ -56,6 +56,11 @@ class Metric:
     over different sets are not comparable. With ``whole_jobs`` they are compared on the jobs whose every replica has
     it, and ``common`` may also be a column that only ``jobs`` has. ``meaning`` is the function's docstring as one
     paragraph.
+
+    Examples:
+        >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
+        >>> ksched.report.all_metrics()["nodes_used"](run)
+        {'': 6.0}
     """
 
     name: str
@@ -79,8 +84,11 @@ class Metric:
         return f"{self.title}: {RESOURCE_NAMES.get(part, part)}" if part else self.title
 
     def __call__(self, run: RunTables) -> dict[str, float]:
-        """Compute the values by part; a plain number has the part ''. Raises PluginError when the function
-        misbehaves."""
+        """Compute the values by part; a plain number has the part ''.
+
+        Raises:
+            PluginError: The function raised, or returned something other than finite numbers or NaN.
+        """
         try:
             outcome = self.function(run.measured)
             values = outcome if isinstance(outcome, Mapping) else {"": outcome}

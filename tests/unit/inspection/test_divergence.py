@@ -9,6 +9,7 @@ from pathlib import Path
 import pyarrow.parquet as pq
 import pytest
 
+from ksched.errors import InputError
 from ksched.inspection import divergence
 from ksched.inspection.divergence import divergences
 from ksched.inspection.recorded_choices import RecordedChoices
@@ -86,6 +87,14 @@ def test_another_baseline_can_be_asked_for_and_changes_no_file(results: Path) ->
     assert set(found) == {"default", "moody", "same", "again"}
     assert found["same"]["decision"] == entry(results, "free")["decision"]
     assert (results / "divergence.json").read_bytes() == before
+
+
+def test_an_unknown_baseline_lists_the_known_names(results: Path) -> None:
+    with pytest.raises(InputError, match="axis 'policy' has no value 'typo'") as caught:
+        divergences(results, {"policy": "typo"})
+    assert all(policy in caught.value.hint for policy in POLICIES)
+    with pytest.raises(InputError, match="did you mean 'policy'"):
+        divergences(results, {"polcy": "free"})
 
 
 def choices(*rows: tuple) -> RecordedChoices:

@@ -231,6 +231,13 @@ def test_unknown_tables_and_axes_name_the_nearest(timed: Path) -> None:
         results.table("pods", polcy="default")
 
 
-def test_an_empty_selection_is_an_empty_frame(timed: Path) -> None:
-    assert open_results(timed).table("pods", policy="none of these").empty
+def test_an_unknown_axis_value_lists_the_known_ones(timed: Path) -> None:
+    results = open_results(timed)
+    with pytest.raises(InputError, match="axis 'policy' has no value 'typo'") as caught:
+        results.table("pods", policy="typo")
+    assert all(policy in caught.value.hint for policy in results.axes["policy"])
+
+
+def test_a_planned_value_without_finished_runs_is_an_empty_frame(timed: Path) -> None:
+    assert open_results(timed).of_seeds(["42"]).table("pods", seed=43).empty
     assert isinstance(open_results(timed).runs, pd.DataFrame)
