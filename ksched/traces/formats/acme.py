@@ -13,10 +13,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from ksched.common.csv_files import NUMBER, TEXT, ZONED_TIME, read_plain
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 COLUMNS = {
@@ -38,9 +37,8 @@ def variants(data: Path) -> dict[str, Path]:
     return {name: path for name, path in found.items() if path is not None}
 
 
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read ``seren`` or ``kalos``."""
-    path = variant_path(variants(data), variant, data)
     count, memory = NODES[variant]
     given = COLUMNS | {MEMORY: NUMBER} if variant == "kalos" else COLUMNS
     return from_jobs(
@@ -53,17 +51,16 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": f"Shanghai AI Laboratory Acme traces 2023, {variant.title()}",
-            "source_files": (SourceFile.of(path),),
             "licence": "CC BY 4.0",
             "citation": "Hu et al., Characterization of Large Language Model Development in the Datacenter, NSDI 2024",
             "changes": {f"nodes: 128 cores, {memory:,} GiB and 8 A100 each, from the paper": count},
             "tz": "Asia/Shanghai",
-            "importer": __name__,
+            **provenance(__name__, path),
         },
     )
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "acme",
     "Shanghai AI Laboratory Acme GPU traces 2023",
     variants,

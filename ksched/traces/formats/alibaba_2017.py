@@ -20,11 +20,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats import found_files
 from ksched.traces.formats.alibaba_2018 import is_time, started
-from ksched.traces.formats.raw_files import beside, first_cell, variant_path
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 TASKS = {
@@ -57,10 +56,9 @@ def variants(data: Path) -> dict[str, Path]:
     return {name: path for name, path in found if name == "jobs" or is_time(first_cell(path))}
 
 
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read a variant. ``tasks@6-8`` selects what started from hour 6 to hour 8."""
     name, _, hours = variant.partition("@")
-    path = variant_path(variants(data), name, data)
     files, drops = [path], {}
     if name == "jobs":
         rows = read_plain(path, LIST, header=True)
@@ -86,13 +84,12 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": "Alibaba cluster-trace-v2017, batch jobs",
-            "source_files": tuple(map(SourceFile.of, files + sources)),
             "licence": "Alibaba Cluster Trace Program terms: research or study purposes",
             "mem_unit": "normalised",
             "mem_scale": float(MACHINE << 30),
             "drops": {reason: count for reason, count in drops.items() if count},
             "changes": changes,
-            "importer": __name__,
+            **provenance(__name__, *files, *sources),
         },
     )
 
@@ -149,10 +146,11 @@ def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
     return rows.set_column(2, "memory", pc.multiply(rows["memory"], MACHINE)), [file], {}
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "alibaba-2017",
     "Alibaba cluster trace 2017, batch jobs",
     variants,
     read,
     files="batch_task.csv, batch_instance.csv, server_event.csv; or cloudsimpy_jobs.csv",
+    has_options=True,
 )

@@ -22,10 +22,9 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import beside, first_cell, variant_path
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import beside, file_format, first_cell, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 TASKS = {
@@ -66,10 +65,9 @@ def variants(data: Path) -> dict[str, Path]:
     return {name: path for name, path in found if name == "sample" or not is_time(first_cell(path))}
 
 
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read a variant. ``tasks@24-26`` selects what started from hour 24 to hour 26."""
     name, _, hours = variant.partition("@")
-    path = variant_path(variants(data), name, data)
     machines, files, changes = _machines(path)
     return from_jobs(
         _jobs(name, path, hours, files, changes),
@@ -81,14 +79,13 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": "Alibaba cluster-trace-v2018, batch jobs",
-            "source_files": (SourceFile.of(path), *map(SourceFile.of, files)),
             "licence": "Alibaba Cluster Trace Program terms: research or study purposes",
             "citation": "Tian, Zheng, Wang, Characterizing and Synthesizing Task Dependencies of Data-Parallel Jobs in "
             "Alibaba Cloud, SoCC 2019",
             "mem_unit": "normalised",
             "mem_scale": float(1 << 30),
             "changes": changes,
-            "importer": __name__,
+            **provenance(__name__, path, *files),
         },
     )
 
@@ -192,10 +189,11 @@ def _machines(path: Path) -> tuple[pa.Table, list[Path], dict[str, int]]:
     return rows.take(np.sort(first)).select([*names]).rename_columns([*names.values()]), [file], {}
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "alibaba-2018",
     "Alibaba cluster trace 2018, batch jobs",
     variants,
     read,
     files="batch_task.csv, batch_instance.csv, machine_meta.csv; or sample_instances.csv, sample_tasks.csv",
+    has_options=True,
 )

@@ -19,11 +19,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats.raw_files import file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.load import concurrency
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 COLUMNS = {
@@ -38,17 +36,11 @@ SHAPES = {
 """The node of each kind, with two network cards."""
 RDMA = "ksched.dev/rdma-percent"
 FULL = 0.9
+VARIANTS = fixed_files(instances="disaggregated_DLRM_trace.csv*")
 
 
-def variants(data: Path) -> dict[str, Path]:
-    """Find the variant ``instances``."""
-    path = next(found_files(data, "disaggregated_DLRM_trace.csv*"), None)
-    return {} if path is None else {"instances": path}
-
-
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read all instances, with one workload per service and kind."""
-    path = variant_path(variants(data), variant, data)
     rows = read_plain(path, COLUMNS, header=True)
     limit = pc.if_else(pc.greater(rows["max_instance_per_node"], 0), rows["max_instance_per_node"], None)
     limited = pc.fill_null(pc.cast(pc.cast(limit, pa.int64()), pa.utf8()), "any")
@@ -76,13 +68,12 @@ def read(data: Path, variant: str) -> Trace:
         name="alibaba-dlrm-2025",
         manifest={
             "source": "Alibaba cluster-trace-gpu-v2025 (disaggregated DLRM)",
-            "source_files": (SourceFile.of(path),),
             "licence": "Alibaba Cluster Trace Program terms: research or study purposes",
             "citation": "Yang et al., GPU-Disaggregated Serving for Deep Learning Recommendation Models at Scale, "
             "NSDI 2025",
             "time_quality": "phase_unknown",
             "changes": {f"nodes: none published, {node['name']} assumed": node["count"] for node in nodes},
-            "importer": __name__,
+            **provenance(__name__, path),
         },
     )
 
@@ -101,6 +92,6 @@ def _nodes(rows: pa.Table, role: str) -> dict[str, Any]:
     return {"name": role.lower(), "partition": role, "count": int(np.ceil(max(filled) / FULL)), **sizes}
 
 
-FORMAT = TraceFormat(
-    "alibaba-dlrm-2025", "Alibaba recommendation model trace 2025", variants, read, files="disaggregated_DLRM_trace.csv"
+FORMAT = file_format(
+    "alibaba-dlrm-2025", "Alibaba recommendation model trace 2025", VARIANTS, read, files="disaggregated_DLRM_trace.csv"
 )

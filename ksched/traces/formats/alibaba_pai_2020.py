@@ -18,10 +18,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import beside, variant_path
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 TASKS = {
@@ -31,17 +29,11 @@ TASKS = {
 JOBS = {"job_name": TEXT, "inst_id": TEXT, "user": TEXT, "status": TEXT, "start_time": NUMBER, "end_time": NUMBER}
 GROUPS = {"inst_id": TEXT, "user": TEXT, "gpu_type_spec": TEXT, "group": TEXT, "workload": TEXT}
 MACHINES = {"machine": TEXT, "gpu_type": TEXT, "cap_cpu": NUMBER, "cap_mem": NUMBER, "cap_gpu": NUMBER}
+VARIANTS = fixed_files(tasks="pai_task_table.csv*")
 
 
-def variants(data: Path) -> dict[str, Path]:
-    """Find the variant ``tasks``."""
-    path = next(found_files(data, "pai_task_table.csv*"), None)
-    return {} if path is None else {"tasks": path}
-
-
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read one pod for each instance of each task."""
-    path = variant_path(variants(data), variant, data)
     files = {"jobs": beside(path, "pai_job_table.csv"), "machines": beside(path, "pai_machine_spec.csv")}
     tasks = read_plain(path, TASKS, header=False).drop_columns(["gpu_type"])
     jobs = read_plain(files["jobs"], JOBS, header=False)
@@ -78,22 +70,21 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": "Alibaba cluster-trace-gpu-v2020 (PAI)",
-            "source_files": (SourceFile.of(path), *map(SourceFile.of, files.values())),
             "licence": "CC BY 4.0",
             "citation": "Weng et al., MLaaS in the Wild: Workload Analysis and Scheduling in Large-Scale Heterogeneous "
             "GPU Clusters, NSDI 2022",
             "tz": "Asia/Shanghai",
             "time_quality": "shifted",
             "changes": changes,
-            "importer": __name__,
+            **provenance(__name__, path, *files.values()),
         },
     )
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "alibaba-pai-2020",
     "Alibaba PAI GPU trace 2020",
-    variants,
+    VARIANTS,
     read,
     verified=False,
     files="pai_task_table.csv, pai_job_table.csv, pai_machine_spec.csv, pai_group_tag_table.csv",

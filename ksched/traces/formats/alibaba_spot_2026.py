@@ -14,27 +14,19 @@ from pathlib import Path
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import beside, variant_path
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 JOBS = {
     "job_name": TEXT, "organization": TEXT, "gpu_model": TEXT, "cpu_request": NUMBER, "gpu_request": NUMBER,
     "worker_num": NUMBER, "submit_time": NUMBER, "duration": NUMBER, "job_type": TEXT,
 }  # fmt: skip
+VARIANTS = fixed_files(jobs="job_info_df.csv*")
 
 
-def variants(data: Path) -> dict[str, Path]:
-    """Find the variant ``jobs``."""
-    path = next(found_files(data, "job_info_df.csv*"), None)
-    return {} if path is None else {"jobs": path}
-
-
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read all jobs and nodes."""
-    path = variant_path(variants(data), variant, data)
     jobs = read_plain(path, JOBS, header=True)
     before = pc.and_(pc.equal(jobs["submit_time"], 0), pc.equal(jobs["job_type"], "HP"))
     return from_jobs(
@@ -46,20 +38,19 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": "Alibaba cluster-trace-v2026-spot-gpu",
-            "source_files": (SourceFile.of(path),),
             "licence": "Alibaba Cluster Trace Program terms: research or study purposes",
             "citation": "Duan et al., GFS: A Preemptive Scheduling Framework for GPU Clusters with Predictive Spot "
             "Management, ASPLOS 2026",
             "time_quality": "phase_unknown",
-            "importer": __name__,
+            **provenance(__name__, path),
         },
     )
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "alibaba-spot-2026",
     "Alibaba spot GPU trace 2026",
-    variants,
+    VARIANTS,
     read,
     verified=False,
     files="job_info_df.csv, node_info_df.csv",

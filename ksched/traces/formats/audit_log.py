@@ -21,10 +21,10 @@ from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.manifests import parse
 from ksched.objects.wellknown import MIRROR_POD
-from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats import found_files
 from ksched.traces.formats.kube_objects import PodTable, node_differences, pinned, queue_columns, seconds, workload_of
-from ksched.traces.formats.raw_files import stem
-from ksched.traces.schema import NodeEventKind, SourceFile
+from ksched.traces.formats.raw_files import file_format, provenance, stem
+from ksched.traces.schema import NodeEventKind
 from ksched.traces.trace import Trace
 
 ENDS = {"Succeeded": "finished", "Failed": "failed"}
@@ -38,10 +38,7 @@ def _variants(data: Path) -> dict[str, Path]:
     return {path.parent.name: path.parent for path in found_files(data, "*audit*.log*", "*audit*.jsonl*")}
 
 
-def _read(data: Path, variant: str) -> Trace:
-    found = _variants(data).get(variant)
-    if found is None:
-        raise InputError(f"there is no folder {variant} with audit logs", where=str(data))
+def _read(found: Path, variant: str) -> Trace:
     files = [found] if found.is_file() else sorted(path for path in found.glob("*audit*") if path.is_file())
     log = _Log()
     for event in sorted(_events(files, log.drops), key=lambda event: str(event["requestReceivedTimestamp"])):
@@ -52,10 +49,9 @@ def _read(data: Path, variant: str) -> Trace:
         log.changes[f"no pod has a start time: {LEVEL}"] = 1
     manifest = {
         "source": "audit log of a Kubernetes api-server",
-        "source_files": tuple(SourceFile.of(path) for path in files),
         "drops": dict(log.drops),
         "changes": dict(log.changes),
-        "importer": __name__,
+        **provenance(__name__, *files),
     }
     nodes = [(node, log.lives.get(name, {})) for name, node in log.nodes.items()]
     return log.table.trace(nodes, name=variant, manifest=manifest, node_events=log.node_events)
@@ -206,10 +202,11 @@ class _Log:
             row.update(end=time, state=state)
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "audit-log",
     "Audit log of a Kubernetes api-server",
     _variants,
     _read,
     files="*audit*.log, *audit*.jsonl",
+    missing="there is no folder {} with audit logs",
 )

@@ -17,8 +17,8 @@ import numpy as np
 import pandas as pd
 
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import marked, stem
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import file_format, marked, stem
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Array, Rows, read_csv
 from ksched.traces.schema import Quality, SourceFile
@@ -40,10 +40,7 @@ def _variants(data: Path) -> dict[str, Path]:
     }
 
 
-def _read(data: Path, variant: str) -> Trace:
-    path = _variants(data).get(variant)
-    if path is None:
-        raise InputError(f"there is no {variant}", where=str(data), hint="expected invocations_per_function_*.csv")
+def _read(path: Path, variant: str) -> Trace:
     rows = read_csv(path, (), usual={"hashapp", "hashfunction", "app", "func", "end_timestamp", "duration"})
     return _single_calls(rows, variant) if "end_timestamp" in rows else _counted_calls(rows, path, variant)
 
@@ -149,10 +146,12 @@ def _drawn(percentiles: Array, rng: np.random.Generator) -> Array:
     return np.asarray(low_value + (high_value - low_value) * (at - low) / (high - low))
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "azure-functions",
     "Azure Functions traces 2019 and 2021",
     _variants,
     _read,
     files="invocations*.csv, AzureFunctions*.txt",
+    missing="there is no {}",
+    hint="expected invocations_per_function_*.csv",
 )

@@ -18,10 +18,10 @@ import numpy as np
 import pandas as pd
 
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.node_list import level
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 DAY = 86_400
@@ -45,10 +45,7 @@ def _variants(data: Path) -> dict[str, Path]:
     return found
 
 
-def _read(data: Path, variant: str) -> Trace:
-    path = _variants(data).get(variant)
-    if path is None:
-        raise InputError(f"there is no {variant}", where=str(data), hint="FILE-TYPE, the type of machine as in vmType")
+def _read(path: Path, variant: str) -> Trace:
     machine = variant.rpartition("-")[2]
     with _database(path) as database:
         vms = pd.read_sql_query(VMS, database, params=[machine])
@@ -83,7 +80,6 @@ def _read(data: Path, variant: str) -> Trace:
     )
     manifest = {
         "source": f"Azure trace for packing 2020, machines of type {machine}",
-        "source_files": (SourceFile.of(path),),
         "licence": "CC BY 4.0",
         "citation": "Hadary et al., Protean: VM Allocation Service at Scale, OSDI 2020",
         "drops": {"VMs that may not run on this type of machine": total - len(vms)},
@@ -92,7 +88,7 @@ def _read(data: Path, variant: str) -> Trace:
         "cpu_scale": CORES * 1000.0,
         "mem_unit": "normalised",
         "mem_scale": float(MEMORY),
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     units = {"memory": "bytes", "disk": "bytes"}
     return from_jobs(jobs, nodes, name=variant, units=units, node_units=units, drop_faulty=True, manifest=manifest)
@@ -109,6 +105,13 @@ def _database(path: Path) -> Iterator[sqlite3.Connection]:
         raise InputError(f"cannot be read: {error}", where=str(path), hint=hint) from None
 
 
-FORMAT = TraceFormat(
-    "azure-packing", "Azure trace for packing 2020", _variants, _read, verified=False, files="packing_trace*.sqlite"
+FORMAT = file_format(
+    "azure-packing",
+    "Azure trace for packing 2020",
+    _variants,
+    _read,
+    verified=False,
+    files="packing_trace*.sqlite",
+    missing="there is no {}",
+    hint="FILE-TYPE, the type of machine as in vmType",
 )

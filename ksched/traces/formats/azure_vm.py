@@ -14,10 +14,8 @@ import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.raw_files import named_files, variant_path
+from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 COLUMNS = {
@@ -29,14 +27,10 @@ OPEN = {"cores": {">24": "30"}, "memory": {">64": "70"}}
 """The assumed sizes of the largest buckets."""
 LAST = 2_591_700
 """The time (s) from which a deletion is right-censored."""
+VARIANTS = named_files("vmtable*.csv", "vmtable*.csv.gz")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "vmtable*.csv", "vmtable*.csv.gz")
-
-
-def _read(data: Path, variant: str) -> Trace:
-    path = variant_path(_variants(data), variant, data)
+def _read(path: Path, variant: str) -> Trace:
     vms: pd.DataFrame = read_plain(path, COLUMNS, header=False, wanted=WANTED).to_pandas()
     changes = {
         "there before the trace began: run times are what was left": int((vms["created"] <= 0).sum()),
@@ -59,11 +53,10 @@ def _read(data: Path, variant: str) -> Trace:
     )
     manifest = {
         "source": "Azure VM trace",
-        "source_files": (SourceFile.of(path),),
         "licence": "CC BY 4.0",
         "citation": "Cortez et al., Resource Central, SOSP 2017",
         "changes": {text: count for text, count in changes.items() if count},
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     return from_jobs(jobs, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)
 
@@ -76,4 +69,4 @@ def _sizes(texts: pd.Series[Any], name: str, path: Path) -> pd.Series[Any]:
     return sizes
 
 
-FORMAT = TraceFormat("azure-vm", "Azure VM traces 2017 and 2019", _variants, _read, verified=False, files="vmtable.csv")
+FORMAT = file_format("azure-vm", "Azure VM traces 2017 and 2019", VARIANTS, _read, verified=False, files="vmtable.csv")

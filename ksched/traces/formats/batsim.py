@@ -16,10 +16,8 @@ import pandas as pd
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.raw_files import named_files, variant_path
+from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 DELAYS = ("delay", "DelayProfile")
@@ -27,14 +25,10 @@ SEQUENCES = ("composed", "SequentialCompositionProfile")
 """The old and new names of the profile type."""
 DEEPEST = 20
 """The maximum nesting of sequences."""
+VARIANTS = named_files("batsim*/*.json", "batsim*/*.json.gz")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "batsim*/*.json", "batsim*/*.json.gz")
-
-
-def _read(data: Path, variant: str) -> Trace:
-    path = variant_path(_variants(data), variant, data)
+def _read(path: Path, variant: str) -> Trace:
     workload = _workload(path)
     drops: Counter[str] = Counter()
     rows = []
@@ -62,9 +56,8 @@ def _read(data: Path, variant: str) -> Trace:
     nodes = pd.DataFrame({"name": ["host"], "count": [hosts], "cpu": [1]})
     manifest = {
         "source": "Batsim workload",
-        "source_files": (SourceFile.of(path),),
         "drops": dict(drops),
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     return from_jobs(jobs, nodes, name=variant, gangs=True, manifest=manifest)
 
@@ -94,4 +87,4 @@ def _seconds(profile: Any, profiles: Mapping[str, Any], depth: int = 0) -> float
     return None if expected is None else float(expected)
 
 
-FORMAT = TraceFormat("batsim", "Batsim's workloads", _variants, _read, files="batsim*/*.json")
+FORMAT = file_format("batsim", "Batsim's workloads", VARIANTS, _read, files="batsim*/*.json")

@@ -7,23 +7,15 @@ from __future__ import annotations
 
 import pandas as pd
 
-from ksched.traces.formats.gpu_job_lists import csv_list, texts
+from ksched.traces.formats.gpu_job_lists import JOB, csv_list, job_columns
 from ksched.traces.rows import Rows
 
 
 def _jobs(rows: Rows) -> pd.DataFrame:
-    submit = rows.numbers("submit_time")
+    jobs = job_columns(rows, **JOB, user="user", queue="job_type")
     first = pd.to_numeric(rows.text("expect_time_list").to_pandas().str.partition("-")[0], errors="coerce")
-    due = pd.Series((submit + first) * 60)
-    return pd.DataFrame(
-        {
-            **texts(rows, job="job_id", user="user", model="model_name", queue="job_type"),
-            "submit": submit * 60,
-            "run": rows.numbers("duration") * 60,
-            "gpus": rows.numbers("num_gpu"),
-            "deadline": due.where(rows.numbers("best_effort") == 0),
-        }
-    )
+    due = (jobs["submit"] + first).where(rows.numbers("best_effort") == 0)
+    return jobs.assign(submit=jobs["submit"] * 60, run=jobs["run"] * 60, deadline=due * 60)
 
 
 FORMAT = csv_list(

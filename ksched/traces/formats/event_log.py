@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -87,26 +87,54 @@ class Attempts:
         return attempts
 
 
-def read_attempts(
+def cell_trace(
+    name: str,
     shards: Sequence[Path],
-    events: Callable[[Path, Counter[str]], pd.DataFrame],
-    drops: Counter[str],
-    changes: Counter[str],
+    read_events: Callable[[Path, Counter[str]], pd.DataFrame],
+    job_columns: Sequence[pd.DataFrame],
+    machine_events: Sequence[pd.DataFrame],
     *,
     task: str,
     where: Path,
-) -> pd.DataFrame:
-    """Read the attempts in the time-ordered files ``shards``. ``task`` is the format's term, for messages."""
-    attempts = Attempts()
+    manifest: Mapping[str, Any],
+) -> Trace:
+    """Build the trace of a cell from the task events in the time-ordered files ``shards``.
+
+    Times are microseconds, and CPU and memory shares of the largest machine. ``job_columns`` describe jobs by their
+    column ``job``. ``task`` is the format's term, for messages.
+    """
+    attempts, drops, changes = Attempts(), Counter[str](), Counter({SCALED: 1})
     for shard in shards:
-        attempts.add(events(shard, drops), last=shard == shards[-1])
+        events = scaled(read_events(shard, drops))
+        attempts.add(events.assign(time=events["time"].clip(lower=BEGIN)), last=shard == shards[-1])
     jobs = attempts.table(drops)
     if jobs.empty:
         raise InputError(f"no {task} was scheduled", where=str(where), hint="read files in order, from the first on")
-    begun = int((jobs["start"] <= BEGIN).sum())
-    if begun:
+    if begun := int((jobs["start"] <= BEGIN).sum()):
         changes["there before the trace began: run times are what was left"] = begun
-    return jobs
+    if job_columns:
+        jobs = jobs.merge(pd.concat(job_columns).drop_duplicates("job"), on="job", how="left")
+    machines = None
+    if machine_events:
+        machines = lifetimes(scaled(pd.concat(machine_events)), changes)
+        jobs["node"] = placed(jobs, machines)
+        machines = machines.drop(columns="machine")
+    return from_jobs(
+        jobs.drop(columns="machine"),
+        machines,
+        name=name,
+        columns={"task": "index"},
+        units=dict.fromkeys(("submit", "start", "end"), "us"),
+        node_units={"join": "us", "leave": "us"},
+        drop_faulty=True,
+        manifest={**manifest, **SCALE, "drops": dict(drops), "changes": dict(changes)},
+    )
+
+
+def scaled(rows: pd.DataFrame) -> pd.DataFrame:
+    """Convert the shares in the columns ``cpu...`` and ``memory...`` to cores and bytes."""
+    sizes = {"cpu": CORES, "memory": MEMORY}
+    return rows.assign(**{name: rows[name] * size for part, size in sizes.items() for name in rows.filter(like=part)})
 
 
 def lifetimes(events: pd.DataFrame, changes: Counter[str]) -> pd.DataFrame:
@@ -150,19 +178,3 @@ def _last_row(group: Array, chosen: Array) -> Array:
     found = np.full(int(group[-1]) + 1 if len(group) else 0, -1)
     found[group[chosen]] = np.flatnonzero(chosen)
     return found
-
-
-def trace_of_attempts(
-    name: str, attempts: pd.DataFrame, machines: pd.DataFrame | None, manifest: dict[str, Any]
-) -> Trace:
-    """Build a trace from attempts and machines whose times are microseconds."""
-    return from_jobs(
-        attempts.drop(columns="machine"),
-        machines,
-        name=name,
-        columns={"task": "index"},
-        units=dict.fromkeys(("submit", "start", "end"), "us"),
-        node_units={"join": "us", "leave": "us"},
-        drop_faulty=True,
-        manifest=manifest,
-    )

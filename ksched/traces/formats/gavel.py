@@ -22,9 +22,8 @@ import pyarrow as pa
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.traces.build import table_of
-from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.gpu_job_lists import gpu_trace
-from ksched.traces.formats.raw_files import named_files, variant_path
+from ksched.traces.formats.raw_files import file_format, named_files
 from ksched.traces.schema import PROFILES
 from ksched.traces.trace import Trace
 
@@ -37,17 +36,13 @@ THROUGHPUTS = "simulation_throughputs.json"
 KIND = "v100"
 MIXED = "mixed"
 GPUS_OF_EACH, GPUS_OF_A_NODE = 36, 4
+VARIANTS = named_files("gavel/*/*.trace", "gavel/*/*.trace.gz", "msr*/*.trace*", "physical_cluster/*.trace*")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "gavel/*/*.trace", "gavel/*/*.trace.gz", "msr*/*.trace*", "physical_cluster/*.trace*")
-
-
-def _read(data: Path, variant: str) -> Trace:
-    name, _, kind = variant.partition("@")
+def _read(path: Path, variant: str) -> Trace:
+    kind = variant.partition("@")[2]
     is_mixed = kind == MIXED
     kind = KIND if is_mixed else kind or KIND
-    path = variant_path(_variants(data), name, data)
     jobs = tab_separated(path, FIELDS)
     profiles = _profiles(path)
     rates = profiles[profiles["gpu_model"] == kind].set_index(["model", "gpus"])["throughput"]
@@ -171,4 +166,4 @@ def throughputs(path: Path, *, alone: bool = False) -> dict[tuple[str, str, int,
     return found
 
 
-FORMAT = TraceFormat("gavel", "Gavel's traces", _variants, _read, files="gavel/*/*.trace")
+FORMAT = file_format("gavel", "Gavel's traces", VARIANTS, _read, files="gavel/*/*.trace", has_options=True)

@@ -12,30 +12,17 @@ first few files give the first hours.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
-from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.event_log import (
-    AFTER,
-    BEGIN,
-    CORES,
-    END,
-    MEMORY,
-    SCALE,
-    SCALED,
-    SCHEDULE,
-    SUBMIT,
-    UPDATE,
-    lifetimes,
-    placed,
-    read_attempts,
-    trace_of_attempts,
-)
-from ksched.traces.schema import EndState, SourceFile
+from ksched.traces.formats import found_files
+from ksched.traces.formats.event_log import AFTER, END, SCHEDULE, SUBMIT, UPDATE, cell_trace
+from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.schema import EndState
 from ksched.traces.trace import Trace
 
 TASK_EVENTS = {
@@ -69,35 +56,20 @@ def _variants(data: Path) -> dict[str, Path]:
     return {path.parent.parent.name: path.parent for path in found_files(data, "task_events/part-*.csv*")}
 
 
-def _read(data: Path, variant: str) -> Trace:
-    found = _variants(data).get(variant)
-    if found is None:
-        raise InputError(f"there is no folder {variant} with task_events/part-*.csv.gz", where=str(data))
+def _read(found: Path, variant: str) -> Trace:
     shards = [found] if found.is_file() else sorted(found.glob("part-*.csv*"))
-    drops: Counter[str] = Counter()
-    changes = Counter({SCALED: 1})
-    jobs = read_attempts(shards, _events, drops, changes, task="task", where=found)
     folder = found.parent.parent if found.is_file() else found.parent
-    names = [read_plain(path, JOB_EVENTS, header=False, wanted=["job", "app"]) for path in _parts(folder, "job_events")]
-    if names:
-        apps = pd.concat([table.to_pandas() for table in names]).dropna().drop_duplicates("job").set_index("job")["app"]
-        jobs["app"] = jobs["job"].map(apps)
-    machines = _machines(folder, changes)
-    if machines is not None:
-        jobs["node"] = placed(jobs, machines)
-        machines = machines.drop(columns="machine")
+    apps = [part.dropna() for part in _parts(folder / "job_events", JOB_EVENTS, "job", "app")]
+    machines = _parts(folder / "machine_events", MACHINE_EVENTS)
     manifest = {
         "source": "Google cluster-usage traces 2011 (clusterdata-2011-2)",
-        "source_files": tuple(SourceFile.of(shard) for shard in shards),
         "licence": "CC BY 4.0",
         "citation": "Reiss, Wilkes, Hellerstein, Google cluster-usage traces: format + schema, 2011",
         "tz": "US/Eastern",
-        "drops": dict(drops),
-        "changes": dict(changes),
-        "importer": __name__,
-        **SCALE,
+        **provenance(__name__, *shards),
     }
-    return trace_of_attempts(f"google-2011-{variant}", jobs, machines, manifest)
+    name = f"google-2011-{variant}"
+    return cell_trace(name, shards, _events, apps, machines, task="task", where=found, manifest=manifest)
 
 
 def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
@@ -108,33 +80,20 @@ def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
         drops["events after the trace, or of no known kind"] += int(after.sum())
         events = events[~after]
     apart = events.pop("different_machines").isin(("1", "true", "TRUE", "True"))
-    return events.assign(
-        kind=events.pop("event").map(KINDS),
-        time=events["time"].clip(lower=BEGIN),
-        cpu=events["cpu"] * CORES,
-        memory=events["memory"] * MEMORY,
-        max_per_node=apart.astype(float).where(apart),
-    )
+    return events.assign(kind=events.pop("event").map(KINDS), max_per_node=apart.astype(float).where(apart))
 
 
-def _machines(folder: Path, changes: Counter[str]) -> pd.DataFrame | None:
-    parts = _parts(folder, "machine_events")
-    if not parts:
-        return None
-    events = pd.concat([read_plain(path, MACHINE_EVENTS, header=False).to_pandas() for path in parts])
-    scaled = events.assign(cpu=events["cpu"] * CORES, memory=events["memory"] * MEMORY)
-    return lifetimes(scaled, changes)
+def _parts(folder: Path, columns: Mapping[str, Any], *wanted: str) -> list[pd.DataFrame]:
+    paths = sorted(folder.glob("part-*.csv*"))
+    return [read_plain(path, columns, header=False, wanted=wanted).to_pandas() for path in paths]
 
 
-def _parts(folder: Path, table: str) -> list[Path]:
-    return sorted((folder / table).glob("part-*.csv*"))
-
-
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "google-2011",
     "Google cluster trace 2011",
     _variants,
     _read,
     verified=False,
     files="task_events/part-*.csv, machine_events/part-*.csv",
+    missing="there is no folder {} with task_events/part-*.csv.gz",
 )

@@ -23,30 +23,26 @@ import pyarrow.parquet as pq
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats import found_files
 from ksched.traces.formats.event_log import (
     ADD,
     AFTER,
-    BEGIN,
     CHANGE,
-    CORES,
     ENABLE,
     END,
-    MEMORY,
     REMOVE,
     SCALE,
     SCALED,
     SCHEDULE,
     SUBMIT,
     UPDATE,
-    lifetimes,
-    placed,
-    read_attempts,
-    trace_of_attempts,
+    cell_trace,
+    scaled,
 )
+from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import read_csv
-from ksched.traces.schema import EndState, SourceFile
+from ksched.traces.schema import EndState
 from ksched.traces.trace import Trace
 
 KINDS = {
@@ -72,8 +68,6 @@ FACTS = {
     "source": "Google cluster traces 2019 (clusterdata-2019)",
     "licence": "CC BY 4.0",
     "citation": "Tirmazi et al., Borg: the Next Generation, EuroSys 2020",
-    "importer": __name__,
-    **SCALE,
 }
 
 
@@ -85,12 +79,9 @@ def _variants(data: Path) -> dict[str, Path]:
     return dict(sorted((cells | samples).items()))
 
 
-def _read(data: Path, variant: str) -> Trace:
-    found = _variants(data).get(variant)
-    if found is None:
-        raise InputError(f"there is no folder {variant} with instance_events files", where=str(data))
+def _read(found: Path, variant: str) -> Trace:
     if found.is_file():
-        return _sample(found) if ".csv" in found.name else _cell([found], found.parent, variant)
+        return _sample(found, variant) if ".csv" in found.name else _cell([found], found.parent, variant)
     return _cell(_tables(found, "instance_events"), found, variant)
 
 
@@ -102,27 +93,12 @@ def _tables(folder: Path, name: str) -> list[Path]:
 
 
 def _cell(shards: list[Path], folder: Path, variant: str) -> Trace:
-    drops: Counter[str] = Counter()
-    changes = Counter({SCALED: 1})
-    jobs = read_attempts(shards, _instances, drops, changes, task="instance", where=folder)
     collections = [_collections(path) for path in _tables(folder, "collection_events")]
-    if collections:
-        jobs = jobs.merge(pd.concat(collections).drop_duplicates("job"), on="job", how="left")
-    machines = None
-    events = [_machine_events(path) for path in _tables(folder, "machine_events")]
-    if events:
-        machines = lifetimes(pd.concat(events), changes)
-        jobs["node"] = placed(jobs, machines)
-        machines = machines.drop(columns="machine")
+    machines = [_machine_events(path) for path in _tables(folder, "machine_events")]
     cell = re.search(r"(?:^|[-_])([a-h])$", variant)
-    manifest = {
-        "source_files": tuple(SourceFile.of(shard) for shard in shards),
-        "tz": ZONES[cell[1]] if cell else None,
-        "drops": dict(drops),
-        "changes": dict(changes),
-        **FACTS,
-    }
-    return trace_of_attempts(f"google-2019-{variant}", jobs, machines, manifest)
+    manifest = {**FACTS, **provenance(__name__, *shards), "tz": ZONES[cell[1]] if cell else None}
+    name = f"google-2019-{variant}"
+    return cell_trace(name, shards, _instances, collections, machines, task="instance", where=folder, manifest=manifest)
 
 
 def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
@@ -135,8 +111,8 @@ def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
             "kind": _kinds(table, KINDS, path),
             "machine": _numbers(table, "machine_id"),
             "priority": _numbers(table, "priority"),
-            "cpu": _numbers(table, "resource_request.cpus") * CORES,
-            "memory": _numbers(table, "resource_request.memory") * MEMORY,
+            "cpu": _numbers(table, "resource_request.cpus"),
+            "memory": _numbers(table, "resource_request.memory"),
         }
     )
     inside = _numbers(table, "alloc_collection_id") > 0
@@ -148,7 +124,7 @@ def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
         if wrong.any():
             drops[reason] += int(wrong.sum())
             events = events[~wrong]
-    return events.assign(time=events["time"].clip(lower=BEGIN))
+    return events
 
 
 def _collections(path: Path) -> pd.DataFrame:
@@ -176,8 +152,8 @@ def _machine_events(path: Path) -> pd.DataFrame:
             "machine": _numbers(table, "machine_id", path),
             "time": _numbers(table, "time", path),
             "kind": _kinds(table, MACHINE_KINDS, path, first=1),
-            "cpu": _numbers(table, "capacity.cpus") * CORES,
-            "memory": _numbers(table, "capacity.memory") * MEMORY,
+            "cpu": _numbers(table, "capacity.cpus"),
+            "memory": _numbers(table, "capacity.memory"),
             "rack": _texts(table, "switch_id"),
             "platform": _texts(table, "platform_id"),
         }
@@ -227,7 +203,7 @@ def _kinds(table: pa.Table, kinds: dict[str, int], path: Path, first: int = 0) -
 # ----------------------------------------------------------------------------------------- the sample of single events
 
 
-def _sample(path: Path) -> Trace:
+def _sample(path: Path, variant: str) -> Trace:
     rows = read_csv(path, ("collection_id", "instance_index", "start_time", "end_time", "resource_request", "event"))
     asked, used = (rows.text(name).to_pandas() for name in ("resource_request", "average_usage"))
     jobs = pd.DataFrame(
@@ -236,10 +212,10 @@ def _sample(path: Path) -> Trace:
             "task": rows.text("instance_index").to_pandas(),
             "start": rows.numbers("start_time"),
             "end": rows.numbers("end_time"),
-            "cpu": asked.str.extract(r"'cpus': ([-\d.e]+)")[0].astype(float) * CORES,
-            "memory": asked.str.extract(r"'memory': ([-\d.e]+)")[0].astype(float) * MEMORY,
-            "cpu_used": used.astype("str").str.extract(r"'cpus': ([-\d.e]+)")[0].astype(float) * CORES,
-            "memory_used": used.astype("str").str.extract(r"'memory': ([-\d.e]+)")[0].astype(float) * MEMORY,
+            "cpu": asked.str.extract(r"'cpus': ([-\d.e]+)")[0].astype(float),
+            "memory": asked.str.extract(r"'memory': ([-\d.e]+)")[0].astype(float),
+            "cpu_used": used.astype("str").str.extract(r"'cpus': ([-\d.e]+)")[0].astype(float),
+            "memory_used": used.astype("str").str.extract(r"'memory': ([-\d.e]+)")[0].astype(float),
             "priority": rows.numbers("priority"),
             "user": rows.text("user").to_pandas(),
             "app": rows.text("collection_logical_name").to_pandas(),
@@ -250,23 +226,25 @@ def _sample(path: Path) -> Trace:
     ).sort_values("start", kind="stable")
     again = jobs.duplicated(["job", "task"])
     manifest = {
-        "source_files": (SourceFile.of(path),),
+        **provenance(__name__, path),
         "drops": {"further events of an instance": int(again.sum())} if again.any() else {},
         "changes": {
             SCALED: 1,
             "run times are those of one usage window, of five minutes at most": len(jobs) - int(again.sum()),
         },
         **FACTS,
+        **SCALE,
     }
     units = {"start": "us", "end": "us"}
-    return from_jobs(jobs[~again], name=path.name.split(".")[0], units=units, drop_faulty=True, manifest=manifest)
+    return from_jobs(scaled(jobs[~again]), name=variant, units=units, drop_faulty=True, manifest=manifest)
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "google-2019",
     "Google cluster traces 2019 (Borg)",
     _variants,
     _read,
     verified=False,
     files="instance_events*, collection_events*, machine_events*; or borg_*.csv",
+    missing="there is no folder {} with instance_events files",
 )

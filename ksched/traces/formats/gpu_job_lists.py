@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,15 +12,16 @@ import pandas as pd
 from ksched.common.csv_files import column_key, opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.gangs import spread
-from ksched.traces.formats.raw_files import named_files, stem, variant_path
+from ksched.traces.formats.raw_files import file_format, provenance, spread, stem
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Rows, read_csv
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 GPUS_PER_NODE = 8
 """The default node size. Larger jobs have several pods."""
+JOB = {"job": "job_id", "model": "model_name", "submit": "submit_time", "run": "duration", "gpus": "num_gpu"}
+"""The columns of Tiresias' lists, which later schedulers extend."""
+_TEXTS = ("job", "user", "model", "queue")
 
 
 def csv_list(
@@ -33,20 +35,17 @@ def csv_list(
 ) -> TraceFormat:
     """Define a CSV format with these ``columns``. ``jobs`` maps its rows to ksched's column names."""
 
-    def variants(data: Path) -> dict[str, Path]:
-        return csv_files(data, name, columns)
-
-    def read(data: Path, variant: str) -> Trace:
-        path = variant_path(variants(data), variant, data)
+    def read(path: Path, variant: str) -> Trace:
         return gpu_trace(jobs(read_csv(path, columns)), path, manifest={"source": title, **manifest})
 
-    return TraceFormat(name, title, variants, read, verified, files=f"{name}/*.csv with {', '.join(columns)}")
+    variants, files = partial(csv_files, name, columns), f"{name}/*.csv with {', '.join(columns)}"
+    return file_format(name, title, variants, read, verified=verified, files=files)
 
 
-def csv_files(data: Path, folder: str, columns: Sequence[str]) -> dict[str, Path]:
+def csv_files(folder: str, columns: Sequence[str], data: Path) -> dict[str, Path]:
     """Find CSV files with these columns in ``data`` or in subfolders named ``folder``."""
     if data.is_file():
-        return named_files(data)
+        return {stem(data): data}
     files = [*found_files(data, f"{folder}/*.csv*"), *sorted(data.glob("*.csv*"))]
     return {stem(path): path for path in sorted(files, key=stem) if path.is_file() and _has(path, columns)}
 
@@ -57,9 +56,11 @@ def _has(path: Path, columns: Sequence[str]) -> bool:
     return {column_key(name) for name in columns} <= {column_key(name) for name in header.split(",")}
 
 
-def texts(rows: Rows, **columns: str) -> dict[str, Any]:
-    """Read text columns under ksched's names."""
-    return {name: rows.text(column).to_pandas() for name, column in columns.items()}
+def job_columns(rows: Rows, **columns: str) -> pd.DataFrame:
+    """Read columns under ksched's names."""
+    return pd.DataFrame(
+        {name: rows.text(key).to_pandas() if name in _TEXTS else rows.numbers(key) for name, key in columns.items()}
+    )
 
 
 def gpu_trace(
@@ -79,6 +80,6 @@ def gpu_trace(
     if "job" not in jobs:
         jobs = jobs.assign(job=[f"job-{number}" for number in jobs.index])
     pods = spread(jobs.drop(columns="gpus"), jobs["gpus"], "gpu", gpus_per_node)
-    facts = {"source_files": (SourceFile.of(path),), "importer": "ksched.traces.formats", **manifest}
+    facts = {**provenance("ksched.traces.formats", path), **manifest}
     facts["drops"] = drops | manifest.get("drops", {})
     return from_jobs(pods, nodes, name=stem(path), gangs=True, drop_faulty=True, manifest=facts)

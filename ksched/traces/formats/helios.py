@@ -17,11 +17,10 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, TIME, read_plain
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import beside, variant_path
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import beside, file_format, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Array, read_csv
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 COLUMNS = {
@@ -39,9 +38,8 @@ def variants(data: Path) -> dict[str, Path]:
     return {path.absolute().parent.name.casefold(): path for path in found}
 
 
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read one cluster."""
-    path = variant_path(variants(data), variant, data)
     sizes = beside(path, "cluster_gpu_number.csv", f"{variant.title()}_gpu_number.csv")
     cores, memory = NODE.get(variant, (48, 376))
     nodes = virtual_clusters(sizes).assign(cpu=cores, memory_gib=memory, gpu=GPUS_PER_NODE)
@@ -55,12 +53,11 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": f"SenseTime Helios traces 2020, {variant.title()}",
-            "source_files": (SourceFile.of(path), SourceFile.of(sizes)),
             "licence": "CC BY 4.0",
             "citation": "Hu et al., Characterization and Prediction of Deep Learning Workloads in Large-Scale GPU "
             "Datacenters, SC 2021",
             "changes": {f"nodes: {cores} cores and {memory} GiB each, from the paper": len(nodes)},
-            "importer": __name__,
+            **provenance(__name__, path, sizes),
         },
     )
 
@@ -86,7 +83,7 @@ def _stretches(there: Array) -> Iterator[tuple[int, int]]:
     return zip(edges[::2].tolist(), edges[1::2].tolist(), strict=True)
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "helios",
     "SenseTime Helios GPU traces 2020",
     variants,

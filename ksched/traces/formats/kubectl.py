@@ -12,18 +12,13 @@ from ksched.errors import InputError
 from ksched.objects import Job, Node, Pod, read_manifests
 from ksched.objects.kueue_labels import owner_key
 from ksched.objects.wellknown import MIRROR_POD
-from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.kube_objects import PodTable, pinned, queue_columns, seconds, workload_of
-from ksched.traces.formats.raw_files import named_files, variant_path
-from ksched.traces.schema import SourceFile
+from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.trace import Trace
 
 ENDED = ("Succeeded", "Failed")
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
-
-
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "kubectl/*.json", "kubectl/*.yaml", "cluster.json")
+VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
 def _belongs_to_node(pod: Pod) -> bool:
@@ -33,8 +28,7 @@ def _belongs_to_node(pod: Pod) -> bool:
     return local and bool(pod.spec.node_name)
 
 
-def _read(data: Path, variant: str) -> Trace:
-    path = variant_path(_variants(data), variant, data)
+def _read(path: Path, variant: str) -> Trace:
     objects = read_manifests(path, brief=True)
     pods = [found for found in objects if isinstance(found, Pod)]
     if not pods:
@@ -64,20 +58,19 @@ def _read(data: Path, variant: str) -> Trace:
         drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     manifest = {
         "source": "a Kubernetes cluster at one moment",
-        "source_files": (SourceFile.of(path),),
         "drops": dict(drops),
         "changes": {SURVIVORS: 1},
         "replay_mode": "snapshot",
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     nodes = [node for node in objects if isinstance(node, Node)]
     return table.trace([(node, {}) for node in nodes], name=variant, manifest=manifest)
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "kubectl",
     "A cluster's objects as kubectl prints them",
-    _variants,
+    VARIANTS,
     _read,
     verified=False,
     files="kubectl/*.json, kubectl/*.yaml, cluster.json",

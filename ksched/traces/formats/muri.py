@@ -4,20 +4,13 @@ from __future__ import annotations
 
 import pandas as pd
 
-from ksched.traces.formats.gpu_job_lists import csv_list, texts
+from ksched.traces.formats.gpu_job_lists import JOB, csv_list, job_columns
 from ksched.traces.rows import Rows
 
 
 def _jobs(rows: Rows) -> pd.DataFrame:
-    return pd.DataFrame(
-        {
-            **texts(rows, job="job_id", model="model_name"),
-            "submit": rows.numbers("submit_time") / 1000,
-            "run": rows.numbers("duration") / 1000,
-            "gpus": rows.numbers("num_gpu"),
-            "priority": rows.numbers("priority"),
-        }
-    )
+    jobs = job_columns(rows, **JOB, priority="priority")
+    return jobs.assign(submit=jobs["submit"] / 1000, run=jobs["run"] / 1000)
 
 
 FORMAT = csv_list(

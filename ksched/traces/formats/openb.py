@@ -33,6 +33,7 @@ NODE_LISTS = {"gpu": "openb_node_list_gpu_node", "all": "openb_node_list_all_nod
 POD_LIST_PREFIX = "openb_pod_list_"
 FOLDERS = ("traces/openb-2023", "openb-2023", ".")
 
+LAYOUT = "expected DATA/traces/openb-2023/*.csv.gz with DATA from --data or $KSCHED_DATA"
 NODE_COLUMNS = ("sn", "cpu_milli", "memory_mib", "gpu", "model")
 POD_COLUMNS = ("name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli")
 PHASES = {
@@ -97,7 +98,7 @@ def _find_nodes(data: Path, node_list: str) -> Path:
         for path in _tables(data / folder):
             if path.name.split(".")[0] == NODE_LISTS[node_list]:
                 return path
-    raise InputError(f"no {NODE_LISTS[node_list]}.csv(.gz)", where=_where(data), hint=_layout())
+    raise InputError(f"no {NODE_LISTS[node_list]}.csv(.gz)", where=_where(data), hint=LAYOUT)
 
 
 def _find_pods(data: Path, pod_list: str) -> Path:
@@ -105,7 +106,7 @@ def _find_pods(data: Path, pod_list: str) -> Path:
     if pod_list in found:
         return found[pod_list]
     if not found:
-        raise InputError(f"no {POD_LIST_PREFIX}{pod_list}.csv(.gz)", where=_where(data), hint=_layout())
+        raise InputError(f"no {POD_LIST_PREFIX}{pod_list}.csv(.gz)", where=_where(data), hint=LAYOUT)
     close = nearest(pod_list, found)
     hint = f"did you mean {close}? " if close else ""
     raise InputError(f"no openb pod list {pod_list!r}", where=_where(data), hint=hint + "found: " + ", ".join(found))
@@ -121,10 +122,6 @@ def _tables(folder: Path) -> Iterator[Path]:
 
 def _where(data: Path) -> str:
     return str(data) if data.is_dir() else f"{data} (no such folder)"
-
-
-def _layout() -> str:
-    return "expected DATA/traces/openb-2023/*.csv.gz with DATA from --data or $KSCHED_DATA"
 
 
 def _read(path: Path, required: tuple[str, ...]) -> Rows:

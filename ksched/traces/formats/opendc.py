@@ -15,10 +15,10 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats import found_files
+from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.node_list import level
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
 COLUMNS = ("id", "submission_time", "duration", "cpu_count", "mem_capacity")
@@ -33,10 +33,7 @@ def _variants(data: Path) -> dict[str, Path]:
     return {path.parent.name if path.stem == "tasks" else path.stem.removesuffix("_tasks"): path for path in found}
 
 
-def _read(data: Path, variant: str) -> Trace:
-    path = _variants(data).get(variant)
-    if path is None:
-        raise InputError(f"there is no {variant}_tasks.parquet", where=str(data))
+def _read(path: Path, variant: str) -> Trace:
     try:
         schema = pq.read_schema(path)
         missing = [name for name in COLUMNS if name not in schema.names]
@@ -67,17 +64,21 @@ def _read(data: Path, variant: str) -> Trace:
         changes[f"nodes: {nodes['count'][0]:,} of the one size that all tasks have, none are given"] = 1
     manifest = {
         "source": f"OpenDC workload {variant}",
-        "source_files": (SourceFile.of(path),),
         "licence": "MIT; cite the source",
         "citation": "Mastenbroek et al., OpenDC 2.0, CCGrid 2021; of Bitbrains: Shen, van Beek, Iosup, CCGrid 2015",
         "changes": changes,
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     units = {"memory": unit}
     return from_jobs(jobs, nodes, name=variant, units=units, node_units=units if nodes is not None else None,
                      drop_faulty=True, manifest=manifest)  # fmt: skip
 
 
-FORMAT = TraceFormat(
-    "opendc", "OpenDC's workloads (SURF, Bitbrains)", _variants, _read, files="*_tasks.parquet, */tasks.parquet"
+FORMAT = file_format(
+    "opendc",
+    "OpenDC's workloads (SURF, Bitbrains)",
+    _variants,
+    _read,
+    files="*_tasks.parquet, */tasks.parquet",
+    missing="there is no {}_tasks.parquet",
 )

@@ -21,30 +21,21 @@ import pyarrow as pa
 
 from ksched.common.csv_files import NUMBER, TEXT, opened, read_plain
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat, found_files
-from ksched.traces.formats.raw_files import beside, variant_path
+from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.rows import Array
-from ksched.traces.schema import SourceFile
 from ksched.traces.trace import Trace
 
-FILES = {"jobs": "cluster_job_log", "pollux": "philly_jobs_pollux.csv"}
 MACHINES = {"": "cluster_machine_list", "revised": "revised_machine_list"}
 POLLUX = {"timestamp": TEXT, "duration": NUMBER, "num_gpus": NUMBER, "cluster": TEXT}
 KEYS = {"jobid", "status", "vc", "user", "submitted_time", "attempts"}
 GPUS_PER_NODE = 8
+VARIANTS = fixed_files(jobs="cluster_job_log*", pollux="philly_jobs_pollux.csv*")
 
 
-def variants(data: Path) -> dict[str, Path]:
-    """Find the variants ``jobs`` (the whole log) and ``pollux``."""
-    found = {name: next(found_files(data, f"{file}*"), None) for name, file in FILES.items()}
-    return {name: path for name, path in found.items() if path is not None}
-
-
-def read(data: Path, variant: str) -> Trace:
+def read(path: Path, variant: str) -> Trace:
     """Read a variant on the published machines, or with ``@revised`` on the revised ones."""
     name, _, listed = variant.partition("@")
-    path = variant_path(variants(data), name, data)
     if listed not in MACHINES:
         raise InputError(f"there is no list of machines {listed!r}", hint="the other one is called revised")
     machines = beside(path, f"{MACHINES[listed]}.csv", MACHINES[listed])
@@ -60,13 +51,12 @@ def read(data: Path, variant: str) -> Trace:
         drop_faulty=True,
         manifest={
             "source": "Microsoft Philly traces 2017",
-            "source_files": (SourceFile.of(path),),
             "licence": "CC BY 4.0",
             "citation": "Jeon et al., Analysis of Large-Scale Multi-Tenant GPU Clusters for DNN Training Workloads, "
             "USENIX ATC 2019",
             "drops": drops,
             "changes": changes,
-            "importer": __name__,
+            **provenance(__name__, path),
         },
     )
 
@@ -116,10 +106,11 @@ def _selection(path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
     return jobs.append_column("pods", pa.array(pods)), {}, changes
 
 
-FORMAT = TraceFormat(
+FORMAT = file_format(
     "philly",
     "Microsoft Philly GPU trace 2017",
-    variants,
+    VARIANTS,
     read,
     files="cluster_job_log, cluster_machine_list; or philly_jobs_pollux.csv",
+    has_options=True,
 )

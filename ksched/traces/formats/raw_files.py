@@ -1,27 +1,44 @@
-"""Find and open the raw files of public traces, plain or gzipped."""
+"""Helpers for the readers of public traces: find their raw files, plain or gzipped, and split their jobs into pods."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import pandas as pd
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.traces.formats import found_files
+from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import Quality, SourceFile
 from ksched.traces.trace import Trace
 
+Variants = Callable[[Path], Mapping[str, Path]]
+MOST_PODS = 10_000_000
+"""The most pods of a trace, to bound the memory of reading it."""
 
-def named_files(data: Path, *patterns: str) -> dict[str, Path]:
-    """Find matching files by stem. If ``data`` is a file, it matches whatever its suffix."""
-    paths = [data] if data.is_file() else list(found_files(data, *patterns))
-    return {stem(path): path for path in sorted(paths, key=stem)}
+
+def named_files(*patterns: str) -> Variants:
+    """Name the matching files by their stems. A file that is given as the data matches whatever its suffix."""
+
+    def variants(data: Path) -> dict[str, Path]:
+        paths = [data] if data.is_file() else found_files(data, *patterns)
+        return {stem(path): path for path in sorted(paths, key=stem)}
+
+    return variants
+
+
+def fixed_files(**patterns: str) -> Variants:
+    """Give each variant the first file that matches its pattern."""
+    return lambda data: {
+        name: path for name, pattern in patterns.items() for path in islice(found_files(data, pattern), 1)
+    }
 
 
 def stem(path: Path) -> str:
@@ -35,6 +52,38 @@ def variant_path(found: Mapping[str, Path], variant: str, data: Path) -> Path:
         listed = ", ".join([*found][:12]) or "nothing"
         raise InputError(f"there is no {variant!r}", where=str(data), hint=f"found: {listed}")
     return found[variant]
+
+
+def file_format(
+    name: str,
+    title: str,
+    variants: Variants,
+    read: Callable[[Path, str], Trace],
+    *,
+    files: str,
+    verified: bool = True,
+    has_options: bool = False,
+    missing: str = "",
+    hint: str | None = None,
+) -> TraceFormat:
+    """Define a format whose ``read`` gets the file or folder of a variant, and the variant.
+
+    With ``has_options`` a variant may end in ``@OPTION``. ``missing``, with ``{}`` for the variant, and ``hint``
+    replace the usual error for an unknown one.
+    """
+
+    def read_variant(data: Path, variant: str) -> Trace:
+        found, key = variants(data), variant.partition("@")[0] if has_options else variant
+        if missing and key not in found:
+            raise InputError(missing.format(key), where=str(data), hint=hint)
+        return read(variant_path(found, key, data), variant)
+
+    return TraceFormat(name, title, variants, read_variant, verified, files)
+
+
+def provenance(importer: str, *files: Path) -> dict[str, Any]:
+    """Return the manifest fields that name a trace's reader and the files that it read."""
+    return {"importer": importer, "source_files": tuple(map(SourceFile.of, files))}
 
 
 def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> Rows:
@@ -68,3 +117,17 @@ def beside(path: Path, *names: str) -> Path:
     archives = [archive.name for name in names for archive in path.parent.glob(f"{name.split('.')[0]}*.tar*")]
     hint = f"unpack it: tar xf {archives[0]}" if archives else "it belongs to the same data set; download it too"
     raise InputError(f"there is no {names[0]} beside {path.name}", where=str(path.parent), hint=hint)
+
+
+def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node: int) -> pd.DataFrame:
+    """Split each job into a row of full ``pods`` with ``per_node`` of a resource, and a row for the remainder."""
+    full, rest = np.divmod(amounts.to_numpy().astype(np.int64), per_node)
+    if full.sum() > MOST_PODS:
+        hint = "read a part of the log, or put more on a node where the format allows it, as swf does with LOG@64"
+        raise InputError(f"{int(full.sum()):,} pods are more than ksched can read ({MOST_PODS:,})", hint=hint)
+    filling, leaving = np.flatnonzero(full), np.flatnonzero(rest)
+    rows = np.concatenate([filling, leaving])
+    pods = np.concatenate([full[filling], np.ones_like(leaving)])
+    each = np.concatenate([np.full(len(filling), per_node), rest[leaving]])
+    order = np.argsort(rows, kind="stable")
+    return jobs.iloc[rows[order]].assign(**{"pods": pods[order], resource: each[order]})

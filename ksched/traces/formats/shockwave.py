@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pandas as pd
 
-from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.gavel import tab_separated
 from ksched.traces.formats.gpu_job_lists import gpu_trace
-from ksched.traces.formats.raw_files import named_files, variant_path
+from ksched.traces.formats.raw_files import file_format, named_files
 from ksched.traces.trace import Trace
 
 FIELDS = {
@@ -18,14 +17,10 @@ FIELDS = {
         "duration", "submit",
     ),
 }  # fmt: skip
+VARIANTS = named_files("shockwave/*.trace", "shockwave/*.trace.gz", "*_dynamic.trace", "*_dynamic.trace.gz")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "shockwave/*.trace", "shockwave/*.trace.gz", "*_dynamic.trace", "*_dynamic.trace.gz")
-
-
-def _read(data: Path, variant: str) -> Trace:
-    path = variant_path(_variants(data), variant, data)
+def _read(path: Path, variant: str) -> Trace:
     rows = tab_separated(path, FIELDS)
     due = (rows["submit"] + rows["slo"] * rows["duration"]).where(rows["slo"] > 0)
     jobs = pd.DataFrame(
@@ -46,4 +41,4 @@ def _read(data: Path, variant: str) -> Trace:
     return gpu_trace(jobs.dropna(axis="columns", how="all"), path, manifest=manifest)
 
 
-FORMAT = TraceFormat("shockwave", "Shockwave's traces", _variants, _read, files="shockwave/*.trace, *_dynamic.trace")
+FORMAT = file_format("shockwave", "Shockwave's traces", VARIANTS, _read, files="shockwave/*.trace, *_dynamic.trace")

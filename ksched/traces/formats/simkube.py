@@ -17,10 +17,8 @@ from ksched.errors import InputError
 from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.kueue_labels import MANAGED
 from ksched.objects.manifests import parse
-from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.kube_objects import PodTable, queue_columns
-from ksched.traces.formats.raw_files import named_files, variant_path
-from ksched.traces.schema import SourceFile
+from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.trace import Trace
 
 TEMPLATES = {
@@ -28,14 +26,10 @@ TEMPLATES = {
     "CronJob": ("spec", "jobTemplate", "spec", "template"),
 }
 """The path of the pod template in kinds where it is not ``spec.template``."""
+VARIANTS = named_files("*.sktrace", "simkube/*.json", "simkube/*.json.gz")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "*.sktrace", "simkube/*.json", "simkube/*.json.gz")
-
-
-def _read(data: Path, variant: str) -> Trace:
-    path = variant_path(_variants(data), variant, data)
+def _read(path: Path, variant: str) -> Trace:
     recorded = _recorded(path)
     lives = {
         f"{key[0].rpartition('.')[2]} {key[1]}": [life for pods in by_spec.values() for life in pods]
@@ -50,9 +44,8 @@ def _read(data: Path, variant: str) -> Trace:
             raise InputError(f"event {number} is not as expected: {error!r}", where=str(path), hint=hint) from None
     manifest = {
         "source": "SimKube trace of a Kubernetes cluster",
-        "source_files": (SourceFile.of(path),),
         "drops": dict(cluster.drops),
-        "importer": __name__,
+        **provenance(__name__, path),
     }
     return cluster.table.trace([], name=variant, manifest=manifest)
 
@@ -165,6 +158,6 @@ def _key(found: Mapping[str, Any]) -> str:
     return f"{found['kind']} {meta.get('namespace', 'default')}/{meta['name']}"
 
 
-FORMAT = TraceFormat(
-    "simkube", "SimKube's traces of Kubernetes objects", _variants, _read, files="*.sktrace, simkube/*.json"
+FORMAT = file_format(
+    "simkube", "SimKube's traces of Kubernetes objects", VARIANTS, _read, files="*.sktrace, simkube/*.json"
 )

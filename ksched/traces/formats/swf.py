@@ -19,9 +19,7 @@ import pandas as pd
 
 from ksched.common.csv_files import read_numbers
 from ksched.errors import InputError
-from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.gangs import spread
-from ksched.traces.formats.raw_files import located, named_files, variant_path
+from ksched.traces.formats.raw_files import file_format, located, named_files, spread
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
@@ -35,17 +33,13 @@ PARTS = (2, 3, 4)
 FEW = 0.01
 """The share of oversized jobs above which the header's machine size is considered wrong."""
 ARCHIVE = "Feitelson, Tsafrir, Krakov, Experience with Using the Parallel Workloads Archive, JPDC 74(10), 2014"
+VARIANTS = named_files("*.swf", "*.swf.gz")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return named_files(data, "*.swf", "*.swf.gz")
-
-
-def _read(data: Path, variant: str) -> Trace:
+def _read(path: Path, variant: str) -> Trace:
     name, _, together = variant.partition("@")
     if together and not (together.isdecimal() and int(together)):
         raise InputError(f"{together!r} is not a number of processors", where=variant, hint=f"write {name}@8")
-    path = variant_path(_variants(data), name, data)
     frame, lines, comments = read_numbers(path, FIELDS, comment=";", separator=r"\s+")
     frame["line"] = lines
     header = _header(comments)
@@ -203,4 +197,6 @@ def _known(numbers: pd.Series[Any]) -> pd.Series[Any]:
     return numbers.where(numbers >= 0).round().astype("Int64")
 
 
-FORMAT = TraceFormat("swf", "Parallel Workloads Archive, Standard Workload Format", _variants, _read, files="*.swf")
+FORMAT = file_format(
+    "swf", "Parallel Workloads Archive, Standard Workload Format", VARIANTS, _read, files="*.swf", has_options=True
+)

@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import numpy as np
 import pandas as pd
 
-from ksched.traces.formats import TraceFormat
-from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, csv_files, gpu_trace, texts
-from ksched.traces.formats.raw_files import variant_path
+from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, JOB, csv_files, gpu_trace, job_columns
+from ksched.traces.formats.raw_files import file_format, variant_path
 from ksched.traces.rows import read_csv
 from ksched.traces.trace import Trace
 
@@ -20,23 +20,10 @@ JOBS = ("job_id", "num_gpu", "submit_time", "model_name", "duration")
 CLUSTER = ("num_switch", "num_node_p_switch", "num_gpu_p_node", "num_cpu_p_node", "mem_p_node")
 
 
-def _variants(data: Path) -> dict[str, Path]:
-    return csv_files(data, "tiresias", JOBS)
-
-
-def _read(data: Path, variant: str) -> Trace:
-    name, at, cluster = variant.partition("@")
-    path = variant_path(_variants(data), name, data)
-    described = csv_files(path.parent, "tiresias", CLUSTER)
-    rows = read_csv(path, JOBS)
-    jobs = pd.DataFrame(
-        {
-            **texts(rows, job="job_id", model="model_name"),
-            "submit": rows.numbers("submit_time"),
-            "run": rows.numbers("duration"),
-            "gpus": rows.numbers("num_gpu"),
-        }
-    )
+def _read(path: Path, variant: str) -> Trace:
+    _, at, cluster = variant.partition("@")
+    described = csv_files("tiresias", CLUSTER, path.parent)
+    jobs = job_columns(read_csv(path, JOBS), **JOB)
     nodes = None
     if described or at:
         nodes = _nodes(variant_path(described, cluster or next(iter(described)), path.parent))
@@ -68,4 +55,11 @@ def _nodes(path: Path) -> pd.DataFrame:
     )
 
 
-FORMAT = TraceFormat("tiresias", "Tiresias' job lists", _variants, _read, files="tiresias/*.csv")
+FORMAT = file_format(
+    "tiresias",
+    "Tiresias' job lists",
+    partial(csv_files, "tiresias", JOBS),
+    _read,
+    files="tiresias/*.csv",
+    has_options=True,
+)
