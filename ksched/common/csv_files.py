@@ -75,7 +75,6 @@ def read_text(
     required: Sequence[str],
     *,
     usual: Collection[str] = (),
-    encoding: str | None = None,
     repair: Repair | None = None,
 ) -> TextTable:
     """Read all columns of a CSV file as text. The table may have no rows.
@@ -84,7 +83,6 @@ def read_text(
         path: The file.
         required: Columns that the header must have.
         usual: Column keys that identify the header row if none are required.
-        encoding: A legacy code page, which cannot be detected.
         repair: How to mend the rows of a ``|``-separated table.
 
     Raises:
@@ -97,7 +95,7 @@ def read_text(
                 if start.startswith(signature):
                     raise InputError(f"is {kind}, not CSV text", where=str(path), hint="save the table as CSV UTF-8")
             file.seek(0)
-            with io.TextIOWrapper(file, encoding=encoding or json.detect_encoding(start), newline="") as lines:
+            with io.TextIOWrapper(file, encoding=json.detect_encoding(start), newline="") as lines:
                 return read_lines(path, lines, required, usual, repair)
     except csv.Error as error:
         raise InputError(f"not CSV: {error}", where=str(path)) from None

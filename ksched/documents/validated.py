@@ -8,10 +8,11 @@ from typing import Any, Final, Protocol, TypeVar, get_args
 
 from pydantic import BaseModel, ValidationError
 
+from ksched.common.nouns import did_you_mean
 from ksched.documents.document import member
 from ksched.documents.paths import KeyPath
 from ksched.documents.text import odd_space
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 
 _Model = TypeVar("_Model", bound=BaseModel)
 _LEADING_ZERO: Final = re.compile(r"[-+]?0[0-9_]")
@@ -92,13 +93,11 @@ def wrong_value(fault: Mapping[str, Any], written: str | None) -> tuple[str, str
         )
     if kind == "literal_error":
         known = re.findall(r"'([^']*)'", str(limits["expected"]))
-        close = nearest(str(value), known)
-        return f"must be {limits['expected']}, not {given}", f"did you mean {close!r}?" if close else None
+        return f"must be {limits['expected']}, not {given}", did_you_mean(str(value), known)
     if kind == "union_tag_invalid":
         known = re.findall(r"'([^']*)'", str(limits["expected_tags"]))
-        close = nearest(str(limits["tag"]), known)
         choice = " or ".join(map(repr, known))
-        return f"must be {choice}, not {limits['tag']!r}", f"did you mean {close!r}?" if close else None
+        return f"must be {choice}, not {limits['tag']!r}", did_you_mean(str(limits["tag"]), known)
     message = fault["msg"].removeprefix("Value error, ")
     scalar = value is None or isinstance(value, str | int | float)
     if scalar and str(value) not in message:
@@ -154,8 +153,7 @@ def _refusal(error: ValidationError, model: type[BaseModel], data: Any, source: 
     path = _location(fault["loc"], data)
     if fault["type"] == "extra_forbidden":
         known = sorted(_keys_at(model, path[:-1]))
-        guess = nearest(str(path[-1]), known)
-        hint = f"did you mean {guess!r}?" if guess else ("known keys: " + ", ".join(known) if known else None)
+        hint = did_you_mean(str(path[-1]), known) or ("known keys: " + ", ".join(known) if known else None)
         return InputError(f"unknown key {source.name(path)!r}", where=source.place(path), hint=hint)
     if fault["type"] == "missing":
         return InputError(f"{source.name(path)!r} is missing", where=source.place(path))

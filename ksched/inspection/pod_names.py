@@ -7,7 +7,8 @@ from math import inf
 
 import pyarrow.compute as pc
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean, first_of
+from ksched.errors import InputError
 from ksched.inspection.reopen import RecordedRun, equals, open_table, read_table
 from ksched.traces.specs import object_name
 
@@ -36,7 +37,7 @@ def find_pod(run: RecordedRun, name: str) -> tuple[str, tuple[str, ...]]:
     names = list(dict.fromkeys(pod["pod"] for pod in pods))
     if len(names) == 1:
         return chosen, ()
-    return chosen, (f"The job {job} has {len(names)} pods: {_listed(names)}. This is {chosen}.",)
+    return chosen, (f"The job {job} has {len(names)} pods: {first_of(names, _MOST_LISTED)}. This is {chosen}.",)
 
 
 def _find_job(run: RecordedRun, name: str, column: str) -> str:
@@ -52,7 +53,9 @@ def _find_job(run: RecordedRun, name: str, column: str) -> str:
         found = list(filter(pattern.fullmatch, jobs))
         if len(found) > 1:
             raise InputError(
-                f"{name!r} may be any of the jobs {_listed(found)}", where=str(run.folder), hint="name one"
+                f"{name!r} may be any of the jobs {first_of(found, _MOST_LISTED)}",
+                where=str(run.folder),
+                hint="name one",
             )
         if found:
             return found[0]
@@ -60,14 +63,9 @@ def _find_job(run: RecordedRun, name: str, column: str) -> str:
         reason = without_pods[0]["reason"] or "it was never created"
         raise InputError(f"the job {name!r} has no pod in the run {run.label}: {reason}", where=str(run.folder))
     key = name if "/" in name else f"default/{name}"
-    guess = nearest(key, {*table["pod"].to_pylist(), *(f"default/{job}" for job in jobs)})
+    pods = {*table["pod"].to_pylist(), *(f"default/{job}" for job in jobs)}
     raise InputError(
         f"there is no pod {key!r} and no job of that name in the run {run.label}",
         where=str(run.folder),
-        hint=f"did you mean {guess!r}?" if guess else "the columns `pod` and `job` of the table `pods` list them",
+        hint=did_you_mean(key, pods) or "the columns `pod` and `job` of the table `pods` list them",
     )
-
-
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - _MOST_LISTED} more" if len(names) > _MOST_LISTED else ""
-    return ", ".join(names[:_MOST_LISTED]) + more

@@ -15,7 +15,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.inspection.reopen import RecordedRun, open_table, read_table
 from ksched.result_directory.layout import read_json
@@ -132,12 +133,9 @@ class RecordedChoices:
         """List the stored decisions about a pod. Raises InputError if there are none."""
         streaks = list(self.streaks(pod))
         if not streaks:
-            guess = nearest(pod, {name for group in self._groups() for name in group["pod"].unique().to_pylist()})
-            raise InputError(
-                f"no decision was made about a pod {pod!r}",
-                where=self._where,
-                hint=f"did you mean {guess!r}?" if guess else None,
-            )
+            pods = {name for group in self._groups() for name in group["pod"].unique().to_pylist()}
+            hint = did_you_mean(pod, pods)
+            raise InputError(f"no decision was made about a pod {pod!r}", where=self._where, hint=hint)
         return streaks
 
     def find(self, pod: str, attempt: int | None, start: int = 0) -> int:

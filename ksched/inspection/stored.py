@@ -8,7 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.decisions import Candidate, Decision, Outcome
@@ -44,8 +45,7 @@ def stored_explanation(run: RecordedRun, row: TableRow, fit_on: Iterable[str], n
     known = {node["node"] for node in lifetimes}
     for name in fit_on:
         if name not in known:
-            guess = nearest(name, known)
-            raise InputError(f"there is no node {name!r}", hint=f"did you mean {guess!r}?" if guess else None)
+            raise InputError(f"there is no node {name!r}", hint=did_you_mean(name, known))
     top, now = candidates(row), row["t_us"]
     present = (
         n["node"] for n in lifetimes if n["t_add_us"] <= now and (n["t_remove_us"] is None or n["t_remove_us"] > now)

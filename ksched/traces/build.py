@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.errors import InputError, nearest
-from ksched.traces.schema import Column, TableSchema
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
+from ksched.traces.schema import CONSTRAINTS, Column, ConstraintOp, TableSchema
 
 US_PER_S = 1_000_000
 MAX_US = (2**63 - 1) // 1000
@@ -44,8 +45,7 @@ def table_of(schema: TableSchema, columns: Mapping[str, Any]) -> pa.Table:
     arrays = []
     for name, values in columns.items():
         if name not in names:
-            close = nearest(name, names)
-            hint = f"did you mean {close}?" if close else "it has " + ", ".join(names)
+            hint = did_you_mean(name, names, quoted=False) or "it has " + ", ".join(names)
             raise InputError(f"table {schema.name} has no column {name}", hint=hint)
         arrays.append(_array(values, schema.column(name), schema.name))
         if len(arrays[-1]) != len(arrays[0]):
@@ -64,7 +64,7 @@ def _array(values: Any, column: Column, table: str) -> pa.Array:
         try:
             found = _converted(source, wanted, column)
         except (pa.ArrowInvalid, pa.ArrowNotImplementedError):
-            row = _first(source, lambda part: _converted(part, wanted, column))
+            row = first_failure(source, lambda part: _converted(part, wanted, column))
             kind = "a whole number" if pa.types.is_integer(wanted) else "a number"
             details = ", ".join(filter(None, [str(wanted), column.unit]))
             text = f"column {column.name}, row {row + 1}: {source[row].as_py()!r} is not {kind} ({details})"
@@ -115,7 +115,7 @@ def _converted(array: pa.Array, wanted: pa.DataType, column: Column) -> pa.Array
     return array.cast(wanted)
 
 
-def _first(array: pa.Array, convert: Callable[[pa.Array], object]) -> int:
+def first_failure(array: pa.Array, convert: Callable[[pa.Array], object]) -> int:
     """Find the first row on which ``convert`` fails."""
     start, end = 0, len(array)
     while end - start > 1:
@@ -132,6 +132,16 @@ def _first(array: pa.Array, convert: Callable[[pa.Array], object]) -> int:
 def masked(values: np.ndarray[Any, Any], present: np.ndarray[Any, Any]) -> pa.Array:
     """Convert ``values`` to an Arrow array that is null where ``present`` is false."""
     return pa.array(values, mask=~present)
+
+
+def required_labels(sets: Iterable[Iterable[tuple[str, str]]]) -> pa.Table:
+    """Build the table ``constraints`` in which set ``i`` requires the i-th of these (key, value) labels."""
+    rows = [
+        {"constraint_set": number, "key": key, "op": ConstraintOp.EQ.value, "values": [value], "hard": True}
+        for number, labels in enumerate(sets)
+        for key, value in labels
+    ]
+    return pa.Table.from_pylist(rows, CONSTRAINTS.arrow())
 
 
 def seconds_to_us(seconds: int, where: str) -> int:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
 
 import numpy as np
 
+from ksched.common.nouns import first_of
 from ksched.traces.trace import Trace, column, per_trace
 
 _NAMED = 5
@@ -49,28 +51,17 @@ def dependencies(trace: Trace) -> Dependencies:
     return Dependencies(after, tuple(tuple(sorted(loop)) for loop in loops.values()), missing)
 
 
-def dependency_faults(trace: Trace) -> dict[str, tuple[int, str]]:
-    """Describe the dependencies that a replay ignores, as code -> (number of workloads, message)."""
-    found = dependencies(trace)
-    names = dict(
-        zip(column(trace.workloads, "workload_id").tolist(), trace.workloads.column("name").to_pylist(), strict=True)
-    )
-
-    def listed(texts: list[str]) -> str:
-        return ", ".join(texts[:_NAMED]) + (f" and {len(texts) - _NAMED} more" if len(texts) > _NAMED else "")
-
-    faults = {}
+def dependency_warnings(trace: Trace) -> Iterator[str]:
+    """Describe the dependencies that a replay ignores."""
+    found, ids = dependencies(trace), column(trace.workloads, "workload_id").tolist()
+    names = {number: name or str(number) for number, name in zip(ids, trace.workloads["name"].to_pylist(), strict=True)}
+    ignored = "the replay ignores these dependencies"
     if found.loops:
-        members = [workload for loop in found.loops for workload in loop]
-        loops = [listed([names[workload] or str(workload) for workload in loop]) for loop in found.loops]
-        text = f"{len(members)} workloads form a dependency cycle ({'; '.join(loops[:_NAMED])})"
-        faults["dependency-loop"] = (len(members), f"{text}: the replay ignores these dependencies")
+        loops = "; ".join(first_of([names[workload] for workload in loop], _NAMED) for loop in found.loops[:_NAMED])
+        yield f"{sum(map(len, found.loops))} workloads form a dependency cycle ({loops}): {ignored}"
     if found.missing:
-        pairs = [f"{names[workload] or workload} for {dep}" for workload, dep in found.missing]
-        count = len({workload for workload, _ in found.missing})
-        text = f"{count} workloads depend on a missing workload ({listed(pairs)})"
-        faults["missing-dependency"] = (count, f"{text}: the replay ignores these dependencies")
-    return faults
+        pairs = first_of([f"{names[workload]} for {dep}" for workload, dep in found.missing], _NAMED)
+        yield f"{len(dict(found.missing))} workloads depend on a missing workload ({pairs}): {ignored}"
 
 
 def _loops(edges: np.ndarray[tuple[int, int], np.dtype[np.intp]], count: int) -> list[int]:

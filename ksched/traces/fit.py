@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Iterator
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -19,13 +20,12 @@ from scipy.stats import ks_2samp
 
 from ksched.errors import InputError
 from ksched.traces.check.empty_nodes import empty_cluster
-from ksched.traces.edit.tables import row_of_workload
 from ksched.traces.generate import WINDOW_S, generate
 from ksched.traces.generator_config import GeneratorConfig, Pool, Replicas, Shape, WorkClass
 from ksched.traces.load import RESOURCES, capacities, offered_load
 from ksched.traces.measures import DAY_S, HOUR_S, Jobs, dispersion, jobs, measures
-from ksched.traces.times import SERVICE_KINDS
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.times import services
+from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 SEEN = 2 / 3
 """The share of the jobs used for fitting. The later ones are held out."""
@@ -46,8 +46,6 @@ OTHER_SEEDS = 2
 FEW_PODS = 1000
 MOST_PODS = 200_000
 """The number of pods generated to calibrate the load."""
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 class Difference(NamedTuple):
@@ -114,7 +112,7 @@ def _feasible(trace: Trace) -> Array:
 
 def _first_pods(trace: Trace) -> Array:
     """Return the row of each workload's first pod; an arbitrary row if it has none."""
-    row = row_of_workload(trace.tables())
+    row = workload_rows(trace)
     first = np.zeros(trace.workloads.num_rows, dtype=np.int64)
     first[row[::-1]] = np.arange(len(row))[::-1]
     return first
@@ -165,7 +163,7 @@ def _rate(of: Jobs) -> float:
 def _settings(trace: Trace, rows: Array, seen: Jobs, seed: int) -> GeneratorConfig:
     classes = _classes(trace, rows, seen)
     peaks = {}
-    among = np.isin(row_of_workload(trace.tables()), rows)
+    among = np.isin(workload_rows(trace), rows)
     capacity = capacities(trace)
     curves = offered_load(trace, among)
     for resource in RESOURCES:
@@ -220,7 +218,7 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
     pods, workloads = trace.pods, trace.workloads
     first = _first_pods(trace)[rows]
     gpus = column(pods, "gpu_count")[first]
-    service = np.isin(column(workloads, "kind")[rows], [kind.value for kind in SERVICE_KINDS])
+    service = services(trace)[rows]
     shape = np.stack([
         gpus, np.where(gpus > 0, column(pods, "gpu_milli")[first], 1000),
         np.maximum(np.round(column(pods, "cpu_milli")[first] / 1000, 3), LEAST),
@@ -259,26 +257,23 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
     return classes
 
 
-def _shapes(rows: Array) -> tuple[Shape, ...]:
-    """List the joint requests of a class, reduced to :data:`MOST_ATOMS` quantiles if there are more."""
-    atoms, counts = np.unique(rows, axis=0, return_counts=True)
-    if len(atoms) > MOST_ATOMS:
+def _atoms(rows: Array) -> Iterator[tuple[Array, int]]:
+    """Count the distinct rows, reduced to :data:`MOST_ATOMS` quantiles if there are more."""
+    if len(np.unique(rows, axis=0)) > MOST_ATOMS:
         ordered = rows[np.lexsort(rows.T[::-1])]
-        middle = ordered[((np.arange(MOST_ATOMS) + 0.5) * len(rows) / MOST_ATOMS).astype(int)]
-        atoms, counts = np.unique(middle, axis=0, return_counts=True)
+        rows = ordered[((np.arange(MOST_ATOMS) + 0.5) * len(rows) / MOST_ATOMS).astype(int)]
+    return zip(*np.unique(rows, axis=0, return_counts=True), strict=True)
+
+
+def _shapes(rows: Array) -> tuple[Shape, ...]:
     return tuple(
         Shape(cpu=float(cpu), memory_gib=float(memory), gpus=int(gpus), gpu_milli=int(milli), weight=int(count))
-        for (gpus, milli, cpu, memory), count in zip(atoms, counts, strict=True)
+        for (gpus, milli, cpu, memory), count in _atoms(rows)
     )
 
 
 def _replicas(pods: Array) -> tuple[Replicas, ...]:
-    values, counts = np.unique(np.maximum(pods, 1).astype(int), return_counts=True)
-    if len(values) > MOST_ATOMS:
-        ordered = np.sort(np.maximum(pods, 1).astype(int))
-        middle = ordered[((np.arange(MOST_ATOMS) + 0.5) * len(pods) / MOST_ATOMS).astype(int)]
-        values, counts = np.unique(middle, return_counts=True)
-    return tuple(Replicas(pods=int(v), weight=int(c)) for v, c in zip(values, counts, strict=True))
+    return tuple(Replicas(pods=int(n), weight=int(count)) for (n,), count in _atoms(np.maximum(pods, 1)[:, None]))
 
 
 def _short(value: float) -> float:

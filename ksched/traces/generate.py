@@ -14,7 +14,6 @@ import json
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -23,28 +22,24 @@ from scipy.special import ndtr, ndtri
 from ksched.common.randomness import trace_generator
 from ksched.errors import InputError
 from ksched.objects.wellknown import ZONE_LABEL
-from ksched.traces.build import US_PER_S, masked, table_of
+from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.generator_config import GeneratorConfig, Pool, Shape, WorkClass
 from ksched.traces.load import concurrency
 from ksched.traces.schema import (
-    CONSTRAINTS,
     NODES,
     PODS,
     TEMPLATES,
     WORKLOADS,
-    ConstraintOp,
     EndState,
     Manifest,
     WorkloadKind,
 )
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Array, Trace
 
 GIB = 1 << 30
 WINDOW_S = 600
 LONGEST_SPAN_S = 10 * 366 * 86_400
 ESTIMATES_S = np.array([60, 300, 600, 900, 1800, 3600, 7200, 14400, 28800, 43200, 86400, 172800, 604800])
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def generate(config: GeneratorConfig) -> Trace:
@@ -67,12 +62,11 @@ def generate(config: GeneratorConfig) -> Trace:
     """
     pools = _scaled(config)
     draws = _Draws(config.seed)
-    templates = _templates(config, pools, draws)
-    work = _workloads(config, pools, templates, draws)
+    work = _workloads(config, _templates(config, pools, draws), draws)
     submit, span_s = _arrivals(config, pools, work, draws)
     tables = {
         "nodes": _nodes(config, pools),
-        **_pod_tables(config, templates, work, submit, draws),
+        **_pod_tables(config, work, submit, draws),
     }
     last = int((submit + work.run_us).max())
     manifest = Manifest(
@@ -173,8 +167,8 @@ class _Template:
         return f"{self.work_class.name}-{self.user:02d}-{self.number}"
 
 
-def _templates(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) -> list[list[list[_Template]]]:
-    """Draw the templates, by class, user and number."""
+def _templates(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) -> list[_Template]:
+    """Draw the templates, in the order of class, user and number."""
     result = []
     for work_class in config.classes:
         fits = [_fitting(shape, work_class, pools) for shape in work_class.shapes]
@@ -185,24 +179,11 @@ def _templates(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) 
         replicas = _choose([r.weight for r in work_class.replicas], draws.uniform(f"{name}/replicas", size))
         run = draws.normal(f"{name}/run", size)
         choices = draws.uniform(f"{name}/constraints", (*size, 6))
-        result.append(
-            [
-                [
-                    _Template(
-                        work_class,
-                        user,
-                        number,
-                        work_class.shapes[shapes[user, number]],
-                        work_class.replicas[replicas[user, number]].pods,
-                        scores[shapes[user, number]],
-                        float(run[user, number]),
-                        *_constraints(config, work_class, fits[shapes[user, number]], choices[user, number].tolist()),
-                    )
-                    for number in range(config.templates_per_user)
-                ]
-                for user in range(config.users)
-            ]
-        )
+        for user, number in np.ndindex(size):
+            shape, pods = shapes[user, number], work_class.replicas[replicas[user, number]].pods
+            needs = _constraints(config, work_class, fits[shape], choices[user, number].tolist())
+            drawn = (work_class.shapes[shape], pods, scores[shape], float(run[user, number]))
+            result.append(_Template(work_class, user, number, *drawn, *needs))
     return result
 
 
@@ -284,10 +265,7 @@ class _LogicalPods:
         return {r: np.array(values, dtype=np.int64)[self.template] * self.pods for r, values in each.items()}
 
 
-def _workloads(
-    config: GeneratorConfig, pools: tuple[Pool, ...], templates: list[list[list[_Template]]], draws: _Draws
-) -> _LogicalPods:
-    flat = [t for by_user in templates for by_number in by_user for t in by_number]
+def _workloads(config: GeneratorConfig, templates: list[_Template], draws: _Draws) -> _LogicalPods:
     sessions = 64 + config.pods
     classes = _choose([c.weight for c in config.classes], draws.uniform("session/class", sessions))
     zipf = np.arange(1, config.users + 1) ** -config.user_zipf
@@ -295,7 +273,7 @@ def _workloads(
     numbers = _choose(1.0 / np.arange(1, config.templates_per_user + 1), draws.uniform("session/template", sessions))
     chosen = (classes * config.users + users) * config.templates_per_user + numbers
     repeat = _geometric(np.array([c.burst for c in config.classes])[classes], draws.uniform("session/size", sessions))
-    replicas = np.array([t.replicas for t in flat])[chosen]
+    replicas = np.array([t.replicas for t in templates])[chosen]
     # Sessions, then workloads, until there are enough pods; the last workload is cut to fit.
     needed = int(np.searchsorted(np.cumsum(repeat * replicas), config.pods)) + 1
     session = np.repeat(np.arange(needed), repeat[:needed])
@@ -305,8 +283,8 @@ def _workloads(
     kept = int(np.searchsorted(total, config.pods)) + 1
     pods[kept - 1] -= total[kept - 1] - config.pods
     template, session, place, pods = chosen[session][:kept], session[:kept], place[:kept], pods[:kept]
-    run_us, end = _runs(config, flat, template, draws)
-    return _LogicalPods(flat, template, session, place, pods, run_us, end)
+    run_us, end = _runs(config, templates, template, draws)
+    return _LogicalPods(templates, template, session, place, pods, run_us, end)
 
 
 def _geometric(mean: Array, uniform: Array) -> Array:
@@ -441,9 +419,7 @@ def _warp(config: GeneratorConfig, position: Array, span_s: int, draws: _Draws) 
 # --------------------------------------------------------------------------------------------------- the tables
 
 
-def _pod_tables(
-    config: GeneratorConfig, templates: list[list[list[_Template]]], work: _LogicalPods, submit: Array, draws: _Draws
-) -> dict[str, pa.Table]:
+def _pod_tables(config: GeneratorConfig, work: _LogicalPods, submit: Array, draws: _Draws) -> dict[str, pa.Table]:
     order = np.argsort(submit, kind="stable")
     used = [work.templates[i] for i in work.template[order]]
     submit, run, end, pods = (a[order] for a in (submit, work.run_us, work.end, work.pods))
@@ -451,7 +427,7 @@ def _pod_tables(
     n = len(used)
     ids = np.arange(n)
     width = len(str(n - 1))
-    sets, constraints = _constraint_table(used)
+    sets = {labels: i for i, labels in enumerate(dict.fromkeys(t.constraints for t in used if t.constraints))}
     refs, specs = _template_table(config)
     workloads = {
         "workload_id": ids,
@@ -490,22 +466,7 @@ def _pod_tables(
         "quality": np.zeros(len(owner), dtype=np.uint16),
     }
     tables = {"workloads": table_of(WORKLOADS, workloads), "pods": table_of(PODS, columns)}
-    return {**tables, "constraints": constraints, "templates": specs}
-
-
-def _constraint_table(used: list[_Template]) -> tuple[dict[Any, int], pa.Table]:
-    sets: dict[Any, int] = {}
-    for labels in dict.fromkeys(t.constraints for t in used if t.constraints):
-        sets[labels] = len(sets)
-    rows = [(number, key, value) for labels, number in sets.items() for key, value in labels]
-    columns = {
-        "constraint_set": [number for number, _, _ in rows],
-        "key": [key for _, key, _ in rows],
-        "op": [ConstraintOp.EQ.value] * len(rows),
-        "values": [[value] for _, _, value in rows],
-        "hard": [True] * len(rows),
-    }
-    return sets, table_of(CONSTRAINTS, columns)
+    return {**tables, "constraints": required_labels(sets), "templates": specs}
 
 
 def _template_table(config: GeneratorConfig) -> tuple[dict[str, int], pa.Table]:

@@ -6,15 +6,13 @@ A pod holds its request for its run time or, if that is unknown, until its t_end
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 
 from ksched.traces.nodes import there_at_start
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Array, Trace, column, valid
 
 RESOURCES = ("cpu", "memory", "gpu")
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 @dataclass(frozen=True)

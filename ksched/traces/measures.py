@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Any
 
 import numpy as np
 import pandas as pd
 
-from ksched.traces.edit.job_table import job_table
-from ksched.traces.trace import Trace
+from ksched.traces.edit.jobs import job_table
+from ksched.traces.trace import Array, Trace
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
 WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 TOP = 0.01
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 @dataclass(frozen=True)

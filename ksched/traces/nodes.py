@@ -17,7 +17,7 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.pod_metadata import label_text
 from ksched.traces.schema import PROPOSED_NODES, NodeEventKind
 from ksched.traces.times import first_submission
-from ksched.traces.trace import Trace, column, per_trace, valid
+from ksched.traces.trace import Array, Trace, column, per_trace, valid
 
 DEFAULT_MAX_PODS = 110
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
@@ -29,7 +29,6 @@ _RECORDINGS = ("ksched.traces.formats.kubectl", "ksched.traces.formats.audit_log
 """The importers that read real Node objects."""
 _AMOUNTS = ("cpu_milli", "memory_b", "gpu_count")
 
-Array = np.ndarray[Any, np.dtype[Any]]
 Row = Mapping[str, Any]
 
 

@@ -7,9 +7,9 @@ import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
 from ksched.traces.schema import PROPOSED_NODES, EndState, Quality
-from ksched.traces.specs import object_name, workload_rows
-from ksched.traces.times import SERVICE_KINDS
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.specs import object_name
+from ksched.traces.times import services
+from ksched.traces.trace import Trace, column, valid, workload_rows
 
 _WINDOW_EDIT = "from "
 """Every other edit changes the load or the nodes, so the recorded times describe a different system."""
@@ -60,7 +60,7 @@ def never_ran(trace: Trace) -> pa.Table | None:
     if not pods["run_us"].null_count:
         return None
     job, started = workload_rows(trace), valid(pods, "t_start") | valid(pods, "t_sched")
-    is_service = np.isin(column(workloads, "kind"), [kind.value for kind in SERVICE_KINDS])[job]
+    is_service = services(trace)[job]
     is_pending = valid(pods, "end_state") & (column(pods, "end_state") == EndState.PENDING.value)
     deleted = ~started & ~valid(pods, "run_us") & valid(pods, "t_end") & (is_pending | (started.any() & ~is_service))
     rows = np.setdiff1d(job[deleted], job[~deleted])

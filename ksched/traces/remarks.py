@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ksched.common import nouns
-from ksched.traces.dependencies import dependency_faults
+from ksched.traces.dependencies import dependency_warnings
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.schema import POD_FIELD_WARNING, WARNING, ReplayMode
@@ -46,7 +46,7 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
             text += f"; the first joins {joining[0].time_ns / 1e9:,.0f} s later"
         reported.append(text)
     if mode == "timestamp":
-        reported += [text for _, text in dependency_faults(trace).values()]
+        reported += dependency_warnings(trace)
         count = int(cut_off(trace)[0].sum())
         if count:
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"

@@ -23,9 +23,9 @@ from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
 from ksched.traces.pod_metadata import PodMetadata
 from ksched.traces.schema import ReplayMode
-from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns, workload_rows
-from ksched.traces.times import SERVICE_KINDS, cut_off, first_submission
-from ksched.traces.trace import Trace, column, per_trace, valid
+from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns
+from ksched.traces.times import cut_off, first_submission, services
+from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _ENDLESS = (None,)
 """``run_ns`` of an arrival of one pod that never ends."""
@@ -37,7 +37,6 @@ _TEMPLATE = PodTemplateSpec.model_construct(
     metadata=ObjectMeta.model_construct(labels={}, annotations={}), spec=PodSpec.model_construct()
 )
 
-Array = np.ndarray[Any, np.dtype[Any]]
 _Contents = Iterator[tuple[str, "PodRows", bool]]
 """The workload annotation and the pods of some arrivals, and whether they belong to a service."""
 _Converter = Callable[[str, "PodRows", int], tuple[Any, ...]]
@@ -346,7 +345,7 @@ class _LogicalPods:
         self.workload_row = workload_rows(trace)
         self.workload_id = column(trace.workloads, "workload_id")
         self.index = column(trace.pods, "index")
-        self.service = np.isin(column(trace.workloads, "kind"), [kind.value for kind in SERVICE_KINDS])
+        self.service = services(trace)
         self.submit = column(trace.pods, "t_submit")
         self.run = column(trace.pods, "run_us", -1)
         """Run time by row, -1 where it is unknown."""

@@ -261,9 +261,9 @@ def _ends_with_sum(values: Array) -> bool:
     return bool(above > 0 and np.isclose(values[-1], above, rtol=1e-9))
 
 
-def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = (), encoding: str | None = None) -> Rows:
+def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = ()) -> Rows:
     """Read a non-empty CSV file with :func:`~ksched.common.csv_files.read_text` and record its checksum."""
-    return file_rows(path, read_text(path, required, usual=usual, encoding=encoding))
+    return file_rows(path, read_text(path, required, usual=usual))
 
 
 def file_rows(path: Path, table: TextTable) -> Rows:

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from ksched.traces.specs import workload_rows
-from ksched.traces.trace import Trace, column
+from ksched.traces.trace import Trace, column, workload_rows
 from ksched.units import SECOND
 
 _Key = tuple[object, ...]

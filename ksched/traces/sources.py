@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
 from ksched.traces.formats import TraceFormat, format_names, trace_format
 from ksched.traces.known_files import refuse_known_file
@@ -73,8 +74,7 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
     if path.name != text:
         named = f"there is a trace of that name: write name: {path.name}" if path.name in known else _beside(path)
         raise InputError("no such trace directory", where=text, hint=named or "see `ksched traces list`")
-    close = nearest(text, known)
-    hint = f"did you mean {close}?" if close else _beside(path) or "known: " + (", ".join(known) or "none")
+    hint = did_you_mean(text, known, quoted=False) or _beside(path) or "known: " + (", ".join(known) or "none")
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
 
 

@@ -23,7 +23,7 @@ from ksched.traces.build import MAX_US
 from ksched.traces.gpu_claims import GPU_CLAIM, gpu_template
 from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes
 from ksched.traces.schema import ConstraintOp
-from ksched.traces.trace import Trace, column, per_trace, valid
+from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 IMAGE = "workload"
 _SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
@@ -46,7 +46,6 @@ _OPERATORS = {
     ConstraintOp.GT: "Gt",
     ConstraintOp.GE: "Gt",
 }
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 class Shapes:
@@ -194,13 +193,6 @@ def _priorities(trace: Trace) -> tuple[Array, Array]:
     own, has_own = column(pods, "priority"), valid(pods, "priority")
     values = np.where(has_own, own, column(workloads, "priority")[rows])
     return values, has_own | valid(workloads, "priority")[rows]
-
-
-def workload_rows(trace: Trace) -> Array:
-    """Return each pod's row in ``workloads``."""
-    ids = column(trace.workloads, "workload_id")
-    order = np.argsort(ids, kind="stable")
-    return np.asarray(order[np.searchsorted(ids[order], column(trace.pods, "workload_id"))])
 
 
 def _gpu_template(pod: Mapping[str, Any]) -> ResourceClaimTemplate:

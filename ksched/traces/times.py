@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
+import pyarrow as pa
 
 from ksched.traces.schema import WorkloadKind
-from ksched.traces.trace import Trace, column, valid
-
-SERVICE_KINDS = (WorkloadKind.SERVICE, WorkloadKind.ALLOC_SET)
-"""Workloads that run until they are deleted."""
-
-Array = np.ndarray[Any, np.dtype[Any]]
+from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 
 def first_submission(trace: Trace) -> int:
@@ -20,13 +14,15 @@ def first_submission(trace: Trace) -> int:
     return int(column(trace.pods, "t_submit").min(initial=2**63 - 1)) if trace.pods.num_rows else 0
 
 
-def last_time(trace: Trace) -> int:
-    """Return the trace's end (us): the manifest's, or else the last known time of any pod."""
-    if trace.manifest.t_end_us:
-        return trace.manifest.t_end_us
-    pods = trace.pods
+def last_time(pods: pa.Table) -> int:
+    """Return the last time that is known of any pod (us)."""
     ends = column(pods, "t_submit") + column(pods, "run_us")
     return int(max(ends.max(initial=0), column(pods, "t_end").max(initial=0)))
+
+
+def services(trace: Trace) -> Array:
+    """Mark the workloads that run until they are deleted."""
+    return np.isin(column(trace.workloads, "kind"), [WorkloadKind.SERVICE.value, WorkloadKind.ALLOC_SET.value])
 
 
 def cut_off(trace: Trace) -> tuple[Array, Array]:
@@ -38,11 +34,8 @@ def cut_off(trace: Trace) -> tuple[Array, Array]:
     pods = trace.pods
     open_end = ~(valid(pods, "run_us") | valid(pods, "t_end"))
     submit = column(pods, "t_submit")
-    end = last_time(trace) if open_end.any() else 0
+    end = (trace.manifest.t_end_us or last_time(pods)) if open_end.any() else 0
     if not open_end.any() or (open_end.all() and end <= submit.max()):
         return np.zeros(pods.num_rows, dtype=np.bool_), np.zeros(pods.num_rows, dtype=np.int64)
-    services = column(trace.workloads, "workload_id")[
-        np.isin(column(trace.workloads, "kind"), [kind.value for kind in SERVICE_KINDS])
-    ]
     start = np.where(valid(pods, "t_start"), column(pods, "t_start"), submit)
-    return open_end & ~np.isin(column(pods, "workload_id"), services), np.maximum(end - start, 0)
+    return open_end & ~services(trace)[workload_rows(trace)], np.maximum(end - start, 0)

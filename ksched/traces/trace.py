@@ -23,6 +23,7 @@ from ksched.traces.validate import check_references, conform
 
 MANIFEST = "manifest.json"
 _LONG_TABLE = 50_000
+Array = np.ndarray[Any, np.dtype[Any]]
 _last_results: list[Any] = []
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -160,6 +161,14 @@ def column(table: pa.Table, name: str, null: float = 0) -> np.ndarray[Any, Any]:
 def valid(table: pa.Table, name: str) -> np.ndarray[Any, Any]:
     """Return the mask of a column's non-null values."""
     return np.asarray(table.column(name).is_valid().to_numpy())
+
+
+def workload_rows(trace: Trace | Mapping[str, pa.Table]) -> Array:
+    """Return each pod's row in ``workloads``, for a trace or its tables."""
+    pods, workloads = (trace.pods, trace.workloads) if isinstance(trace, Trace) else (trace["pods"], trace["workloads"])
+    ids = column(workloads, "workload_id")
+    order = np.argsort(ids, kind="stable")
+    return np.asarray(order[np.searchsorted(ids[order], column(pods, "workload_id"))])
 
 
 # ------------------------------------------------------------------------------------------------- reading

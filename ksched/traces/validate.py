@@ -11,7 +11,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
+from ksched.traces.build import first_failure
 from ksched.traces.schema import Column, TableSchema
 
 EXTENSION_PREFIX = "x_"
@@ -70,8 +72,7 @@ def _check_names(table: pa.Table, schema: TableSchema, where: str) -> None:
             raise InputError(f"column {name} occurs twice", where=where)
         seen.add(name)
         if name not in known and not name.startswith(EXTENSION_PREFIX):
-            close = nearest(name, known)
-            hint = f"did you mean {close}?" if close else f"name columns of your own {EXTENSION_PREFIX}..."
+            hint = did_you_mean(name, known, quoted=False) or f"name columns of your own {EXTENSION_PREFIX}..."
             raise InputError(f"table {schema.name} has no column {name}", where=where, hint=hint)
     for column in schema.columns:
         if not column.nullable and column.name not in seen:
@@ -98,7 +99,8 @@ def _cast(chunked: pa.ChunkedArray, target: pa.DataType, column: Column, where: 
             return pa.array([_pairs(value) for value in array.to_pylist()], target)
         return array.cast(target)
     except pa.ArrowInvalid as error:
-        raise _first_uncastable(array, target, column, where) from error
+        row = first_failure(array, lambda part: part.cast(target))
+        raise _bad(where, None, column.name, row, f"{array[row].as_py()!r} is not a valid {target}") from error
 
 
 def _castable(source: pa.DataType, target: pa.DataType) -> bool:
@@ -150,15 +152,6 @@ def _pairs(value: Any) -> list[tuple[str, Any]] | None:
 
 def _spoken(target: pa.DataType) -> str:
     return "strings" if pa.types.is_dictionary(target) or pa.types.is_string(target) else str(target)
-
-
-def _first_uncastable(array: pa.Array, target: pa.DataType, column: Column, where: str) -> InputError:
-    for row in range(len(array)):
-        try:
-            array.slice(row, 1).cast(target)
-        except pa.ArrowInvalid:
-            return _bad(where, None, column.name, row, f"{array[row].as_py()!r} is not a valid {target}")
-    return InputError(f"column {column.name} cannot be read as {target}", where=where)
 
 
 def _check_values(array: pa.Array, column: Column, where: str) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
 from ksched.report.data.windows import ALL_WINDOWS, pool_windows, whole_replay
 
@@ -29,11 +30,10 @@ def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict
                 where=str(results.directory),
             )
         if value not in axes[name]:
-            guess = nearest(value, axes[name])
             raise InputError(
                 f"no finished run has {name}={value}, so it cannot be the baseline",
                 where=str(results.directory),
-                hint=f"did you mean {guess!r}?" if guess else f"there are: {', '.join(axes[name])}",
+                hint=did_you_mean(value, axes[name]) or f"there are: {', '.join(axes[name])}",
             )
     return chosen
 

@@ -29,7 +29,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ksched.accounting import derive_accounts, held_node, states
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.report.data.job_classes import classify_jobs, positions
 from ksched.report.data.windows import row_times, whole_replay
 from ksched.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
@@ -642,10 +643,9 @@ def _check_columns(wanted: Sequence[str], present: Sequence[str], where: str) ->
 
 def _known_table(name: str) -> str:
     if name not in TABLES:
-        guess = nearest(name, TABLES)
         raise InputError(
             f"there is no result table {name!r}",
-            hint=f"did you mean {guess!r}?" if guess else f"tables: {', '.join(TABLES)}",
+            hint=did_you_mean(name, TABLES) or f"tables: {', '.join(TABLES)}",
         )
     return name
 

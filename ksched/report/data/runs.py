@@ -18,7 +18,8 @@ from typing import Any, Literal, get_args
 
 import pandas as pd
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import SEED_AXIS, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
@@ -62,8 +63,7 @@ class Listing:
         """Return the runs that match every ``axis=value`` of ``only`` and have this status. Raise InputError for
         unknown ones."""
         if status is not None and status not in STATUSES:
-            guess = nearest(status, STATUSES)
-            hint = f"did you mean {guess!r}?" if guess else f"one of: {', '.join(STATUSES)}"
+            hint = did_you_mean(status, STATUSES) or f"one of: {', '.join(STATUSES)}"
             raise InputError(f"there is no status {status!r}", where="--status", hint=hint)
         wanted = axis_filter(self.axes, only)
         kept = [r for r in self.runs if status in (None, r.status) and any(wanted(cell) for cell in r.cells)]
@@ -207,8 +207,7 @@ def _metrics(given: Iterable[Metric | str]) -> list[Metric]:
         elif ":" in one:
             chosen.append(find_metric(one, where="--metric"))
         else:
-            guess = nearest(one, known)
-            hint = f"did you mean {guess!r}?" if guess else f"metrics: {', '.join(known)}"
+            hint = did_you_mean(one, known) or f"metrics: {', '.join(known)}"
             raise InputError(f"there is no metric {one!r}", where="--metric", hint=hint)
     return chosen
 

@@ -32,7 +32,8 @@ from typing import Any, Literal, TypeVar
 import numpy as np
 
 from ksched import features
-from ksched.errors import InputError, PluginError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError, PluginError
 from ksched.report.data.results import Results, RunTables
 
 Better = Literal["lower", "higher", "none"]
@@ -225,8 +226,7 @@ def find_metric(reference: str, *, base: Path | None = None, where: str | None =
     else:
         module = _load(lambda: importlib.import_module(target), where or reference)
     if not hasattr(module, attribute):
-        guess = nearest(attribute, [name for name, value in vars(module).items() if callable(value)])
-        hint = f"did you mean {guess!r}?" if guess else None
+        hint = did_you_mean(attribute, [name for name, value in vars(module).items() if callable(value)])
         raise InputError(f"{target} has no function {attribute!r}", where=where, hint=hint)
     return _of(getattr(module, attribute), where or reference)
 

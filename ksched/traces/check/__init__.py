@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ksched.traces.check import amounts, demand, placements, rows, times, workloads
+from ksched.traces.check import amounts, demand, rows, workloads
 from ksched.traces.check.finding import Finding, Severity
 from ksched.traces.trace import Trace
 
@@ -17,12 +17,12 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
     amounts.nothing,
     amounts.units,
     amounts.time_unit,
-    placements.too_small,
-    times.inversions,
-    times.zero_durations,
-    times.endless,
-    times.censoring,
-    times.gaps,
+    amounts.too_small,
+    rows.inversions,
+    rows.zero_durations,
+    rows.endless,
+    rows.censoring,
+    rows.gaps,
     rows.duplicates,
     rows.heavy_tail,
     rows.quality,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import numpy as np
 
@@ -13,9 +12,7 @@ from ksched.objects.gpu import MODEL_LABEL
 from ksched.objects.resources import allocatable_amounts, pod_requests, shown
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.specs import cluster_nodes, shapes_of
-from ksched.traces.trace import Trace, per_trace
-
-Array = np.ndarray[Any, np.dtype[Any]]
+from ksched.traces.trace import Array, Trace, per_trace
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 _CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")

@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from ksched.traces.specs import workload_rows
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, workload_rows
 
 Severity = Literal["info", "warning", "error"]
 

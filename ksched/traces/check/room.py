@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 
@@ -12,9 +11,8 @@ from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
 from ksched.traces.build import US_PER_S
 from ksched.traces.check.empty_nodes import EmptyCluster, empty_cluster
 from ksched.traces.load import Intervals
-from ksched.traces.specs import workload_rows
-from ksched.traces.times import SERVICE_KINDS, cut_off
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.times import cut_off, services
+from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 SLACK_US = 10 * US_PER_S
 """A replayed pod starts shortly after it arrives, and so ends later than in the trace."""
@@ -22,8 +20,6 @@ MOST_TRIED = 3 * 10**7
 """The largest product of pods and nodes for which packings are simulated."""
 FOREVER = 2**62
 PACKINGS = ("by first fit", "evenly over the nodes", "by best fit")
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 @dataclass(frozen=True)
@@ -68,7 +64,7 @@ def stays(trace: Trace) -> tuple[Array, Array, Array]:
     seen_in_part, seen = cut_off(trace)
     has_run, run = has_run | seen_in_part, np.where(seen_in_part, seen, run)
     workload = workload_rows(trace)
-    service = np.isin(column(trace.workloads, "kind"), [kind.value for kind in SERVICE_KINDS])[workload]
+    service = services(trace)[workload]
     until = np.where(has_run, start + run, FOREVER)
     until = np.where(has_end & (service | ~has_run), np.maximum(end, start), until)
     if service.any():

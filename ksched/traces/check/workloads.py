@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 import numpy as np
 import pyarrow.compute as pc
 from scipy.sparse import csr_array
-from scipy.sparse.csgraph import connected_components
+from scipy.sparse.csgraph import breadth_first_order, connected_components
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
@@ -16,8 +15,6 @@ from ksched.traces.remarks import left_out
 from ksched.traces.trace import Trace, column
 
 MOST_NAMED = 8
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def counts(trace: Trace) -> Iterator[Finding]:
@@ -72,25 +69,16 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
     _, part = connected_components(edges, connection="strong")
     circular = np.flatnonzero((np.bincount(part)[part] > 1) | (edges.diagonal() > 0))
     if len(circular):
-        text = f"{len(circular)} workloads form a dependency cycle: {_circle(trace, edges, part, circular[0])}"
+        text = f"{len(circular)} workloads form a dependency cycle: {_circle(trace, edges, circular[0])}"
         yield Finding("dependency-loop", "error", text, {"workloads": len(circular)})
 
 
-def _circle(trace: Trace, edges: csr_array, part: Array, first: int) -> str:
+def _circle(trace: Trace, edges: csr_array, first: int) -> str:
     """Describe the shortest dependency cycle through a workload."""
-    came: dict[int, int] = {}
-    level = [int(first)]
-    while first not in came:
-        ahead = []
-        for workload in level:
-            for other in edges.indices[edges.indptr[workload] : edges.indptr[workload + 1]].tolist():
-                if part[other] == part[first] and other not in came:
-                    came[other] = workload
-                    ahead.append(other)
-        level = ahead
-    way = [int(first)]
-    while len(way) == 1 or way[-1] != first:
-        way.append(came[way[-1]])
+    reached, predecessors = breadth_first_order(edges, first)
+    way = [first, next(workload for workload in reached if edges[workload, first])]
+    while way[-1] != first:
+        way.append(predecessors[way[-1]])
     names = [_workload(trace, workload) for workload in reversed(way)]
     return " waits for ".join([*names[:MOST_NAMED], *(["..."] if len(names) > MOST_NAMED else [])])
 

@@ -16,11 +16,12 @@ from ksched.traces.edit.jobs import chosen, sampled
 from ksched.traces.edit.join import joined
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
-from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, last_time, moved, row_of_workload
+from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
 from ksched.traces.edit.window import window
 from ksched.traces.schema import Manifest
 from ksched.traces.sources import load_trace
-from ksched.traces.trace import Trace, column
+from ksched.traces.times import last_time
+from ksched.traces.trace import Trace, column, workload_rows
 
 
 # Change the load through the arrival rate.
@@ -32,7 +33,7 @@ def faster(tables: Tables, factor: float) -> Change:
     submit = column(tables["workloads"], "t_submit")
     by = np.rint(submit / factor).astype(np.int64) - submit
     result = {name: table for name, table in tables.items() if name not in ("usage", "pod_events")}
-    result["pods"] = moved(tables["pods"], POD_TIMES, by[row_of_workload(tables)])
+    result["pods"] = moved(tables["pods"], POD_TIMES, by[workload_rows(tables)])
     result["workloads"] = moved(tables["workloads"], WORKLOAD_TIMES, by)
     for name, times in (("nodes", ("t_add", "t_remove")), ("node_events", ("t",))):
         for time in times if name in result else ():

@@ -20,8 +20,10 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.nouns import did_you_mean
 from ksched.common.times import parse_duration
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
+from ksched.traces.trace import Array
 
 _TOKEN = re.compile(r"""\s*(?:'([^']*)'|"([^"]*)"|(<=|>=|==|!=|=|<|>|~|\(|\)|\[|\]|,)|([^\s'"()\[\],<>=!~]+))""")
 _NUMBER = re.compile(r"([-+]?\d+(?:\.\d+)?(?:e[-+]?\d+)?)\s*([a-z]*)", re.IGNORECASE)
@@ -36,8 +38,6 @@ _ORDER: dict[str, Callable[[Any, Any], Any]] = {
 _SIGNS = ("(", ")", "[", "]", ",", "=", "==", "!=", "~", *_ORDER)
 _DEEPEST = 50
 EXAMPLE = "for example user == ann and gpus >= 2"
-
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 def holds(text: str, columns: Mapping[str, Any], of: str = "job") -> Array:
@@ -116,8 +116,7 @@ class _Reader:
         if name is None:
             raise self.fault("expected a column")
         if name not in self._columns:
-            guess = nearest(name, self._columns)
-            hint = f"did you mean {guess}?" if guess else f"columns: {', '.join(self._columns)}"
+            hint = did_you_mean(name, self._columns, quoted=False) or f"columns: {', '.join(self._columns)}"
             raise InputError(f"{name} is not a {self._of} column", hint=hint)
         self._at += 1
         values = self._columns[name]

@@ -13,11 +13,11 @@ import pyarrow as pa
 from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
-from ksched.traces.edit.job_table import texts_of
-from ksched.traces.edit.tables import Array, Change, Tables, keep_nodes, with_column
+from ksched.traces.edit.jobs import texts_of
+from ksched.traces.edit.tables import Change, Tables, keep_nodes, with_column
 from ksched.traces.nodes import partition_label
 from ksched.traces.remarks import KINDS_REMOVED
-from ksched.traces.trace import column
+from ksched.traces.trace import Array, column
 
 INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
 ALL_NODES = "all"

@@ -14,10 +14,10 @@ from ksched.common.options import Options
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
 from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
 from ksched.traces.edit.machines import ALL_NODES, free_name, nodes_of_kind
-from ksched.traces.edit.tables import Array, Change, Tables, row_of_workload, with_column
+from ksched.traces.edit.tables import Change, Tables, with_column
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
-from ksched.traces.trace import column
+from ksched.traces.trace import Array, column, workload_rows
 
 _OPERATORS = {
     "In": ConstraintOp.IN,
@@ -108,7 +108,7 @@ def marked_jobs(tables: Tables, mark: JobMark, seed: list[int]) -> Change:
     workloads = tables["workloads"]
     candidates = np.ones(len(workloads), dtype=bool) if mark.where is None else matching_jobs(tables, mark.where)
     chosen = _drawn(candidates, mark.share, seed)
-    of_pods, result = chosen[row_of_workload(tables)], dict(tables)
+    of_pods, result = chosen[workload_rows(tables)], dict(tables)
     if labels := dict(mark.parsed("labels")):
         texts = workloads["source_meta"].to_pylist()
         for row in np.flatnonzero(chosen).tolist():

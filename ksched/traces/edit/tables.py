@@ -8,10 +8,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.traces.trace import column, valid
+from ksched.traces.trace import Array, column, valid, workload_rows
 
 Tables: TypeAlias = dict[str, pa.Table]
-Array = np.ndarray[Any, np.dtype[Any]]
 
 
 class Change(NamedTuple):
@@ -45,17 +44,10 @@ def moved(table: pa.Table, names: tuple[str, ...], by: Array | int) -> pa.Table:
     return table
 
 
-def row_of_workload(tables: Tables) -> Array:
-    """Return each pod's row in ``workloads``."""
-    ids = column(tables["workloads"], "workload_id")
-    order = np.argsort(ids, kind="stable")
-    return np.asarray(order[np.searchsorted(ids[order], column(tables["pods"], "workload_id"))])
-
-
 def keep_pods(tables: Tables, keep: Array) -> Tables:
     """Keep the pods selected by a mask, and their workloads."""
     pods, workloads = tables["pods"], tables["workloads"]
-    row = row_of_workload(tables)
+    row = workload_rows(tables)
     first = column(pods, "attempt") == 0
     kept = _logical(row[keep], pods.filter(pa.array(keep)), workloads.num_rows)
     if not first.all() or not keep.all():
@@ -106,8 +98,3 @@ def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:
         of_kept = pc.is_in(usage.column("subject_id"), value_set=there)
         result["usage"] = usage.filter(pc.or_(pc.equal(usage.column("subject"), 1), of_kept))
     return result
-
-
-def last_time(pods: pa.Table) -> int:
-    """Return the last time that is known of any pod (us)."""
-    return int(max((column(pods, "t_submit") + column(pods, "run_us")).max(), column(pods, "t_end").max()))

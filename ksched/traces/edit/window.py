@@ -12,17 +12,15 @@ from ksched.errors import InputError
 from ksched.traces.edit.tables import (
     POD_TIMES,
     WORKLOAD_TIMES,
-    Array,
     Change,
     Tables,
     keep_nodes,
     keep_pods,
     moved,
-    row_of_workload,
     with_column,
 )
 from ksched.traces.schema import Manifest, Quality
-from ksched.traces.trace import column, valid
+from ksched.traces.trace import Array, column, valid, workload_rows
 
 FIRST = "first"
 ENDLESS = 2**62
@@ -63,7 +61,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
 
 def _submitted_with_pods(tables: Tables, workloads: pa.Table) -> pa.Table:
     first: Array = np.full(workloads.num_rows, ENDLESS, dtype=np.int64)
-    np.minimum.at(first, row_of_workload(tables), column(tables["pods"], "t_submit"))
+    np.minimum.at(first, workload_rows(tables), column(tables["pods"], "t_submit"))
     return with_column(workloads, "t_submit", np.minimum(first, np.maximum(column(workloads, "t_submit"), 0)))
 
 

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.traces.trace import Trace
 
 ENTRY_POINT_GROUP = "ksched.traces"
@@ -43,9 +44,8 @@ def trace_format(name: str) -> TraceFormat:
     """Load a format. Raise InputError if it is unknown or cannot be imported."""
     point = _points().get(name)
     if point is None:
-        close = nearest(name, _points())
-        known = ", ".join(format_names())
-        raise InputError(f"unknown format {name!r}", hint=f"did you mean {close}?" if close else f"known: {known}")
+        hint = did_you_mean(name, _points(), quoted=False) or f"known: {', '.join(format_names())}"
+        raise InputError(f"unknown format {name!r}", hint=hint)
     try:
         found = point.load()
     except ImportError as error:

@@ -20,9 +20,9 @@ from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.raw_files import file_format, marked, stem
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array, Rows, read_csv
+from ksched.traces.rows import Rows, read_csv
 from ksched.traces.schema import Quality, SourceFile
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Array, Trace
 
 SEED = 2019
 MOST = 1_000_000

@@ -12,9 +12,8 @@ import pandas as pd
 
 from ksched.errors import InputError
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array
 from ksched.traces.schema import EndState
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Array, Trace
 
 SUBMIT, ENABLE, SCHEDULE, UPDATE = range(4)
 END = 16

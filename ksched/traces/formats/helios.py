@@ -20,8 +20,8 @@ from ksched.common.csv_files import NUMBER, TEXT, TIME, read_plain
 from ksched.traces.formats import found_files
 from ksched.traces.formats.raw_files import beside, file_format, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array, read_csv
-from ksched.traces.trace import Trace
+from ksched.traces.rows import read_csv
+from ksched.traces.trace import Array, Trace
 
 COLUMNS = {
     "job_id": TEXT, "user": TEXT, "vc": TEXT, "gpu_num": NUMBER, "cpu_num": NUMBER, "node_num": NUMBER, "state": TEXT,

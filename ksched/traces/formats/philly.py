@@ -23,8 +23,7 @@ from ksched.common.csv_files import NUMBER, TEXT, opened, read_plain
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Array
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Array, Trace
 
 MACHINES = {"": "cluster_machine_list", "revised": "revised_machine_list"}
 POLLUX = {"timestamp": TEXT, "duration": NUMBER, "num_gpus": NUMBER, "cluster": TEXT}

@@ -15,9 +15,9 @@ from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.table_files import rows_of
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Rows
 from ksched.traces.schema import Quality, SourceFile
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Array, Trace
 
 Variants = Callable[[Path], Mapping[str, Path]]
 MOST_PODS = 10_000_000

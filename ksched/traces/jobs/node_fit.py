@@ -14,7 +14,7 @@ from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.numbering import codes
 from ksched.traces.jobs.placement import gpu_resource, queue_labels
 from ksched.traces.nodes import valid_label
-from ksched.traces.rows import Array
+from ksched.traces.trace import Array
 
 RESOURCES = ("cpu", "memory", "gpu")
 _COLUMNS = ("cpu_milli", "memory_b", "gpu_count", "gpu_model", "partition", "labels", "extended", "count")

@@ -16,8 +16,8 @@ from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.node_fit import NodeFit
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, rival_columns
-from ksched.traces.rows import Array
 from ksched.traces.schema import WARNING
+from ksched.traces.trace import Array
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
 _REQUEST_WORDS = {

@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import nouns
-from ksched.traces.rows import Array
+from ksched.traces.trace import Array
 
 if TYPE_CHECKING:
     from ksched.traces.jobs.job_rows import JobRows

@@ -11,7 +11,7 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
-from ksched.traces.build import US_PER_S, masked, table_of
+from ksched.traces.build import US_PER_S, masked, required_labels, table_of
 from ksched.traces.jobs.cells import extended
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.placement import (
@@ -25,8 +25,8 @@ from ksched.traces.jobs.placement import (
 from ksched.traces.jobs.usual_columns import STATES, YES
 from ksched.traces.nodes import valid_label
 from ksched.traces.pod_metadata import POD_LABELS
-from ksched.traces.rows import Array
-from ksched.traces.schema import CONSTRAINTS, PODS, USAGE, WORKLOADS, ConstraintOp, EndState, WorkloadKind
+from ksched.traces.schema import PODS, USAGE, WORKLOADS, EndState, WorkloadKind
+from ksched.traces.trace import Array
 
 
 def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[str, pa.Table]:
@@ -50,16 +50,7 @@ def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[s
     if not (np.isnan(jobs.cpu_used).all() and np.isnan(jobs.memory_used).all()):
         tables["usage"] = _usage(jobs)
     if owned:
-        tables["constraints"] = table_of(
-            CONSTRAINTS,
-            {
-                "constraint_set": range(len(owned)),
-                "key": [key for key, _ in required.values()],
-                "op": [ConstraintOp.EQ.value] * len(owned),
-                "values": [[value] for _, value in required.values()],
-                "hard": [True] * len(owned),
-            },
-        )
+        tables["constraints"] = required_labels([label] for label in required.values())
     return tables
 
 

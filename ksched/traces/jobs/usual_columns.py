@@ -9,7 +9,8 @@ from itertools import product
 from typing import Literal
 
 from ksched.common.csv_files import column_key
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.traces.rows import Rows, matches
 from ksched.traces.schema import EndState
 
@@ -220,16 +221,14 @@ def assign(
     for given in (columns, units):
         for name in given:
             if name not in known:
-                guess = nearest(name, known)
-                hint = f"did you mean {guess!r}?" if guess else f"known: {', '.join(known)}"
+                hint = did_you_mean(name, known) or f"known: {', '.join(known)}"
                 raise InputError(f"{name!r} is not a known column", hint=hint)
     free = dict.fromkeys(rows.columns)
     taken: dict[str, Taken] = {}
     for name, column in columns.items():
         if column:
             if column not in rows:
-                guess = nearest(column, rows.names.values())
-                hint = f"did you mean {guess!r}?" if guess else f"columns there: {', '.join(rows.names.values())}"
+                hint = did_you_mean(column, rows.names.values()) or f"columns there: {', '.join(rows.names.values())}"
                 raise InputError(f"there is no column {column!r}", where=rows.where, hint=hint)
             free.pop(column_key(column), None)
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
@@ -299,7 +298,7 @@ def _unit_behind(key: str, kind: Kind) -> tuple[str, str | None]:
 def _known_unit(meaning: Meaning, unit: str) -> str:
     known = UNITS.get(meaning.kind, {})
     if unit.casefold() not in known:
-        guess = nearest(unit.casefold(), known)
-        hint = f"did you mean {guess}?" if guess else f"known: {', '.join(known)}" if known else "it has none"
+        listed = f"known: {', '.join(known)}" if known else "it has none"
+        hint = did_you_mean(unit.casefold(), known, quoted=False) or listed
         raise InputError(f"{unit!r} is not a unit of {meaning.name!r}", hint=hint)
     return unit.casefold()

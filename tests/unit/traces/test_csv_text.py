@@ -56,10 +56,9 @@ def test_every_way_to_save_a_table_gives_the_same_values(content: str | bytes, t
     assert read.text("model").to_pylist() == VALUES["model"]
 
 
-def test_a_legacy_code_page_is_read_when_named_and_refused_by_line_when_not(tmp_path: Path) -> None:
+def test_a_legacy_code_page_is_refused_by_line(tmp_path: Path) -> None:
     path = tmp_path / "jobs.csv"
     path.write_bytes(PLAIN.encode("cp1252"))
-    assert read_csv(path, ("job",), encoding="cp1252").text("job").to_pylist() == VALUES["job"]
     with pytest.raises(InputError, match=pattern("jobs.csv:2", "UTF-8", "byte 21", "0xfc", "CSV UTF-8")):
         read_csv(path, ("job",))
 
