@@ -1,8 +1,8 @@
-"""``ksched conformance``: compare ksched with recorded kube-scheduler decisions."""
+"""``ksched conformance``: compare ksched with recordings of kube-scheduler, kube-apiserver and the controllers."""
 
 from __future__ import annotations
 
-import os
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Annotated, TextIO
 
 import typer
 
-from ksched.cli.agreement_text import percent, print_table
-from ksched.cli.control_plane_conformance import compare_replays, compare_scenarios, compare_sessions
 from ksched.cli.options import KubernetesOption
+from ksched.common.files import replacing
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
     from ksched.conformance.run import Agreement, CaseResult, Difference
 
 _FIRST = 10
+_MOST_DIFFERENCES = 10
 
 
 def conformance(
@@ -77,7 +77,7 @@ def conformance(
                 results.write(result.line + "\n")
             if not result.agrees and len(shown) < first:
                 shown.append(result)
-    _print_tags(totals)
+    print_table("tag", [(tag, totals.tags_agreeing[tag], n) for tag, n in sorted(totals.tags.items())], "cases")
     _print_parts(totals)
     for result in shown:
         _print_case(result)
@@ -99,19 +99,8 @@ def _results(path: Path | None) -> Iterator[TextIO | None]:
     if path is None:
         yield None
         return
-    part = path.with_name(f".{path.name}.{os.getpid()}.part")
-    try:
-        stream = part.open("w", encoding="utf-8")
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", where=str(path)) from None
-    try:
-        with stream:
-            yield stream
-        part.replace(path)
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", where=str(path)) from None
-    finally:
-        part.unlink(missing_ok=True)
+    with replacing(path, "cannot be written") as part, part.open("w", encoding="utf-8") as stream:
+        yield stream
 
 
 def _with_progress(result: Iterable[CaseResult], total: int) -> Iterator[CaseResult]:
@@ -127,11 +116,6 @@ def _with_progress(result: Iterable[CaseResult], total: int) -> Iterator[CaseRes
             wrong += not one.agrees
             progress.update(task, advance=1, description=f"cases, {wrong} disagree" if wrong else "cases")
             yield one
-
-
-def _print_tags(totals: Agreement) -> None:
-    rows = [(tag, totals.tags_agreeing[tag], cases) for tag, cases in sorted(totals.tags.items())]
-    print_table("tag", rows, "cases")
 
 
 def _print_parts(totals: Agreement) -> None:
@@ -180,3 +164,122 @@ def _print_verdict(totals: Agreement, version: str, shown: int, out: Path | None
         f"{totals.agreeing:,} of {totals.cases:,} cases agree ({percent(totals.agreeing, totals.cases)} %), "
         f"{agreeing:,} of {values:,} values"
     )
+
+
+def compare_sessions(file: Path, tags: set[str], most: int) -> None:
+    """Send recorded requests to the modelled api-server. Shows ``most`` differences; exit code 1 if there are any."""
+    from ksched.conformance.recordings import read_sessions
+    from ksched.conformance.sessions import DEVIATIONS, SessionAgreement, replay
+
+    sessions = [session for session in read_sessions(file) if not tags or tags & set(session.get("tags", ()))]
+    totals = SessionAgreement()
+    deviations: Counter[str] = Counter()
+    wrong = 0
+    for answered in replay(sessions):
+        totals.note(answered)
+        if answered.agrees:
+            continue
+        wrong += 1
+        deviations[answered.deviation] += 1
+        if wrong <= most:
+            known = f"  (known deviation: {answered.deviation})" if answered.deviation else ""
+            typer.echo(f"{answered.session} step {answered.step}: {answered.request}{known}")
+            for difference in answered.differences[:_MOST_DIFFERENCES]:
+                typer.echo(f"  {difference}")
+    for group in ("verb", "resource", "tag"):
+        rows = [
+            (name, totals.agreeing[group, name], count) for (of, name), count in totals.total.items() if of == group
+        ]
+        print_table(group, sorted(rows), "requests")
+    for name, why in ((deviation.name, deviation.why) for deviation in DEVIATIONS):
+        if deviations[name]:
+            typer.echo(f"known deviation {name}: {deviations[name]} requests; {why}")
+    agreeing, total = totals.agreeing["all", ""], totals.total["all", ""]
+    typer.echo(f"{agreeing:,} of {total:,} responses match the recording ({percent(agreeing, total)} %)")
+    if agreeing != total or not total:
+        raise typer.Exit(1)
+
+
+def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
+    """Replay recorded scenarios and compare all that was written. Exit code 1 if one does not agree."""
+    from ksched.conformance.histories import field_differences
+    from ksched.conformance.scenarios import check_scenario, read_scenarios
+
+    totals: dict[str, Counter[tuple[str, bool]]] = {"kind": Counter(), "tag": Counter()}
+    scenarios: Counter[bool] = Counter()
+    for scenario, runs in read_scenarios(file).items():
+        if tags and not tags & set(runs[0]["tags"]):
+            continue
+        compared = check_scenario(runs)
+        scenarios[all(one.difference is None for one in compared)] += 1
+        for one in compared:
+            agrees = one.difference is None
+            totals["kind"][one.label.partition("/")[0], agrees] += 1
+            totals["tag"].update((tag, agrees) for tag in runs[0]["tags"])
+            if one.difference is not None and most > 0:
+                most -= 1
+                typer.echo("\n    ".join([f"{scenario} {one.label} {one.part}:", *field_differences(*one.difference)]))
+    for title, counted in totals.items():
+        names = sorted({name for name, _ in counted})
+        print_table(
+            title,
+            [(name, counted[name, True], counted[name, True] + counted[name, False]) for name in names],
+            "final states and histories",
+        )
+    typer.echo(f"{scenarios[True]} of {scenarios.total()} scenarios agree")
+    if scenarios[False] or not scenarios:
+        raise typer.Exit(1)
+
+
+def compare_replays(folder: Path, *, record: int, jobs: int) -> None:
+    """Print real and simulated figures of a trace. Exit code 1 if the realistic preset misses a mean wait."""
+    from ksched.cli import wide_table
+    from ksched.common.terminal import Console
+    from ksched.conformance import replays
+
+    for file in replays.record(folder, record) if record else ():
+        typer.echo(f"recorded {file}")
+    runs = replays.compare(folder, jobs=jobs or None, progress=True)
+    rows, missed = [], []
+    for policy in runs.loc[runs["source"] == replays.REAL, "policy"].unique():
+        of_policy = runs[runs["policy"] == policy]
+        real = of_policy.loc[of_policy["source"] == replays.REAL, "wait"]
+        for source in (replays.REAL, *replays.PRESETS):
+            chosen = of_policy[of_policy["source"] == source]
+            wait, makespan, attempts, preempted = chosen[list(replays.FIGURES)].mean()
+            spread = f"{chosen['wait'].min():.2f} to {chosen['wait'].max():.2f}"
+            error = "" if source == replays.REAL else f"{wait / real.mean() - 1:+.1%}"
+            figures = f"{wait:.2f}", spread, error, f"{makespan:.1f}", f"{attempts:,.0f}", f"{preempted:.1f}"
+            rows.append((policy, source, str(len(chosen)), *figures))
+            if source == "realistic" and not replays.agrees(wait, real):
+                missed.append(policy)
+    header = ("policy", "source", "runs", "wait (s)", "range", "error", "makespan (s)", "attempts", "preempted")
+    wide_table.print_table(Console(highlight=False), header, rows)
+    criterion = f"within {replays.TOLERANCE:.0%} of the real one, or within the range of the real runs"
+    if missed:
+        typer.echo(f"with the realistic preset, the mean wait of {', '.join(missed)} is not {criterion}")
+        raise typer.Exit(1)
+    typer.echo(f"with the realistic preset, every mean wait is {criterion}")
+
+
+def print_table(title: str, rows: Iterable[tuple[str, int, int]], what: str) -> None:
+    from rich.table import Table
+
+    from ksched.common.terminal import Console
+
+    table = Table(box=None, header_style="bold")
+    table.add_column(title)
+    for column in ("agree", what, "%"):
+        table.add_column(column, justify="right")
+    for name, agreeing, compared in rows:
+        style = None if agreeing == compared else "bold red"
+        table.add_row(name, f"{agreeing:,}", f"{compared:,}", percent(agreeing, compared), style=style)
+    if table.row_count:
+        console = Console(highlight=False)
+        console.print(table)
+        console.print()
+
+
+def percent(agreeing: int, compared: int) -> str:
+    """Format a percentage with two decimals, never rounding up to 100."""
+    return f"{agreeing * 10_000 // max(compared, 1) / 100:.2f}"

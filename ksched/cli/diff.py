@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from ksched.cli.options import DataFolder, ExperimentFile, TableOrJson
 from ksched.errors import InputError
-
-if TYPE_CHECKING:
-    from ksched.inspection.diff import RunDiff
 
 
 def diff(
@@ -47,7 +44,12 @@ def diff(
     else:
         sides = [_axes(side or []) for side in (a, b)]
         found = compare_runs(*sides, results=run_a, count=count, experiment=experiment, data=data)
-    _print(found, output, limit)
+    if output == "json":
+        typer.echo(json.dumps(found.to_json(), indent=2))
+        return
+    from ksched.cli.diff_text import print_diff
+
+    print_diff(found, limit=limit)
 
 
 def _axes(given: list[str]) -> dict[str, str]:
@@ -58,12 +60,3 @@ def _axes(given: list[str]) -> dict[str, str]:
             raise InputError(f"{text!r} is not of the form axis=value", where="--a/--b")
         axes[axis] = value
     return axes
-
-
-def _print(found: RunDiff, output: str, limit: int) -> None:
-    if output == "json":
-        typer.echo(json.dumps(found.to_json(), indent=2))
-        return
-    from ksched.cli.diff_text import print_diff
-
-    print_diff(found, limit=limit)

@@ -5,16 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pandas as pd
-from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from ksched.common.terminal import Console
+from ksched.common.terminal import Console, indented, plain_table
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:
     from ksched.inspection.diff import DecisionDiff, RunDiff
-    from ksched.inspection.side_by_side import Judgement, Row
 
 _TITLE = "bold"
 _UNITS = {"cpu_milli": CPU, "memory_b": MEMORY}
@@ -58,28 +56,20 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
     if decision.rows:
         for side in "ab":
             console.print()
-            console.print(Padding(_scores(side, decision), (0, 0, 0, 2), expand=False))
+            console.print(indented(_scores(side, decision)))
 
 
 def _amounts(free: dict[str, int]) -> str:
-    if not free:
-        return "no such node"
-    return ", ".join(f"{name.removesuffix('_milli').removesuffix('_b')} {_amount(name, n)}" for name, n in free.items())
-
-
-def _amount(name: str, value: int) -> str:
-    return shown(_UNITS.get(name, name), value)
+    names = {name: name.removesuffix("_milli").removesuffix("_b") for name in free}
+    return ", ".join(f"{names[name]} {shown(_UNITS.get(name, name), n)}" for name, n in free.items()) or "no such node"
 
 
 def _scores(side: str, decision: DecisionDiff) -> Table:
     """Tabulate one policy's scores, one column per plugin."""
-    evaluations = [(row.node, _evaluation(row, side)) for row in decision.rows]
+    evaluations = [(row.node, row.policy if side == "a" else row.baseline) for row in decision.rows]
     plugins = list(dict.fromkeys(plugin for _, evaluation in evaluations for plugin in evaluation.scores))
     choice = decision.a if side == "a" else decision.b
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
-    table.add_column(f"{side}: node", overflow="fold")
-    for heading in ("total", *plugins):
-        table.add_column(heading, justify="right", overflow="fold")
+    table = plain_table(f"{side}: node", numbers=("total", *plugins))
     table.add_column("")
     for node, evaluation in evaluations:
         points = [str(evaluation.scores[plugin].points) if plugin in evaluation.scores else "" for plugin in plugins]
@@ -90,10 +80,6 @@ def _scores(side: str, decision: DecisionDiff) -> Table:
     return table
 
 
-def _evaluation(row: Row, side: str) -> Judgement:
-    return row.policy if side == "a" else row.baseline
-
-
 def _print_outcomes(console: Console, found: RunDiff, limit: int) -> None:
     console.print(Text(f"\nConsequences: {len(found.pods)} of {found.counts['pods']} pods differ", style=_TITLE))
     for key, words in _OUTCOMES.items():
@@ -101,23 +87,17 @@ def _print_outcomes(console: Console, found: RunDiff, limit: int) -> None:
             console.print(f"  {found.counts[key]} {words}")
     if found.pods.empty:
         return
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in ("pod", "a: node", "at", "outcome", "b: node", "at", "outcome"):
-        table.add_column(heading, overflow="fold")
+    table = plain_table("pod", "a: node", "at", "outcome", "b: node", "at", "outcome")
     for row in found.pods.head(limit).to_dict("records"):
-        name = row["pod_a"] if _present(row["pod_a"]) else row["pod_b"]
+        name = row["pod_a"] if pd.notna(row["pod_a"]) else row["pod_b"]
         table.add_row(name, *(cell for side in "ab" for cell in _cells(row, side)))
     console.print()
-    console.print(Padding(table, (0, 0, 0, 2), expand=False))
+    console.print(indented(table))
     if len(found.pods) > limit:
         console.print(f"  ... and {len(found.pods) - limit} more (--limit {len(found.pods)})")
 
 
 def _cells(row: dict[Any, Any], side: str) -> tuple[str, str, str]:
     node, at, outcome = (row[f"{name}_{side}"] for name in ("node", "t_scheduled_us", "outcome"))
-    when = f"{at / 1e6:g} s" if _present(at) else ""
-    return (str(node) if _present(node) else "", when, str(outcome) if _present(outcome) else "")
-
-
-def _present(value: Any) -> bool:
-    return not pd.isna(value)
+    when = f"{at / 1e6:g} s" if pd.notna(at) else ""
+    return (str(node) if pd.notna(node) else "", when, str(outcome) if pd.notna(outcome) else "")

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 
 from rich.console import RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
-from ksched.common.terminal import Console
+from ksched.common import nouns
+from ksched.common.terminal import Console, indented, plain_table
 from ksched.framework.status import Code
 from ksched.inspection.manifests.missing import command
 from ksched.inspection.stored_explanation import StoredExplanation
@@ -47,8 +47,7 @@ def print_explanation(explanation: Explanation, wanted: frozenset[str], *, limit
     for warning in explanation.remarks:
         console.print(Text(f"- {warning}"))
     _print_missing(console, explanation)
-    console.print()
-    console.print(Text(f"{explanation.pod.key}: {_nodes(len(explanation.nodes))}, {feasible} feasible", style=_TITLE))
+    _title(console, f"{explanation.pod.key}: {nouns.count(len(explanation.nodes), 'node')}, {feasible} feasible")
     for note in (*explanation.notes, *_left_out(explanation)):
         console.print(Text(note, style="dim"))
     _print_rejections(console, explanation, wanted, limit)
@@ -63,13 +62,15 @@ def _print_stored(console: Console, explanation: StoredExplanation, wanted: froz
     console.print(Text(explanation.answer, style=_TITLE))
     is_counted = decision.feasible or decision.node is None  # an external scheduler reports no count
     feasible = f", {decision.feasible} feasible" if is_counted else ""
-    _title(console, f"{explanation.pod.key}: {_nodes(decision.nodes)}{feasible}")
+    _title(console, f"{explanation.pod.key}: {nouns.count(decision.nodes, 'node')}{feasible}")
     for note in explanation.notes:
         console.print(Text(note, style="dim"))
     if decision.rejections:
         _title(console, "Rejected")
     for each in decision.rejections:
-        console.print(Text.assemble("  ", (each.plugin, "yellow"), f": {each.reason} ({_nodes(each.nodes)})"))
+        console.print(
+            Text.assemble("  ", (each.plugin, "yellow"), f": {each.reason} ({nouns.count(each.nodes, 'node')})")
+        )
     ranking = explanation.ranking()
     shown = ranking[ranking["node"].isin(wanted)]
     if not shown.empty:
@@ -79,16 +80,13 @@ def _print_stored(console: Console, explanation: StoredExplanation, wanted: froz
         console.print(Text(f"\nNo points are stored for {', '.join(sorted(unranked))}."))
 
 
-def _nodes(count: int) -> str:
-    return f"{count} node" if count == 1 else f"{count} nodes"
-
-
 def _left_out(explanation: Explanation) -> Iterator[str]:
     count = int((~explanation.looked_at).sum())
     if explanation.via_nominated:
         yield "the pod is nominated to a node that fits; no other was evaluated"
     elif count:
-        yield f"{_nodes(count)} not evaluated or scored, because the percentageOfNodesToScore limit was reached"
+        skipped = nouns.count(count, "node")
+        yield f"{skipped} not evaluated or scored, because the percentageOfNodesToScore limit was reached"
 
 
 def _print_missing(console: Console, explanation: Explanation) -> None:
@@ -107,9 +105,9 @@ def _print_obstacles(console: Console, explanation: Explanation) -> None:
         for obstacle in obstacles:
             for remedy in obstacle.remedies:
                 line = Text.assemble((obstacle.plugin, "yellow"), f": {remedy}")
-                console.print(Padding(line, (0, 0, 0, 2), expand=False))
+                console.print(indented(line))
         if node in explanation.another_node:
-            console.print(Padding(_another(obstacles, explanation.another_node[node]), (0, 0, 0, 2), expand=False))
+            console.print(indented(_another(obstacles, explanation.another_node[node])))
 
 
 def _another(here: Iterable[Obstacle], there: Iterable[Obstacle]) -> Text:
@@ -126,8 +124,7 @@ def _print_rejections(console: Console, explanation: Explanation, wanted: frozen
     rejections = rejections[rejections["node"].isin(wanted)]
     if rejections.empty:
         return
-    console.print()
-    console.print(Text("Rejected", style=_TITLE))
+    _title(console, "Rejected")
     by_reason = rejections.groupby(["plugin", "reason", "code"])
     groups = [(tuple(map(str, key)), list(group["node"])) for key, group in by_reason]
     groups.sort(key=lambda group: (-len(group[1]), group[0]))
@@ -135,10 +132,10 @@ def _print_rejections(console: Console, explanation: Explanation, wanted: frozen
         line = Text.assemble((plugin, "yellow"), f": {reason}")
         if code == Code.UNSCHEDULABLE_AND_UNRESOLVABLE.value:
             line.append("; evicting pods would not help", style="dim")
-        console.print(Padding(line, (0, 0, 0, 2), expand=False))
+        console.print(indented(line))
         more = f", and {len(names) - limit} more (--limit {len(names)})" if len(names) > limit else ""
-        listed = Text(f"{_nodes(len(names))}: {', '.join(names[:limit])}{more}")
-        console.print(Padding(listed, (0, 0, 0, 6), expand=False))
+        listed = Text(f"{nouns.count(len(names), 'node')}: {', '.join(names[:limit])}{more}")
+        console.print(indented(listed, 6))
 
 
 def _print_scores(console: Console, explanation: Explanation, wanted: frozenset[str], limit: int) -> None:
@@ -181,23 +178,16 @@ def _ranking_table(explanation: Explanation, shown: pd.DataFrame, width: int) ->
     plugins = [detail.plugin for detail in explanation.scores]
     longest = max(len(name) for name in shown["node"])
     fits = 2 + longest + len("total") + sum(2 + len(plugin) for plugin in plugins) <= width
-    table = _table()
-    table.add_column("node", overflow="fold")
-    for heading in ("total", *plugins):
-        table.add_column(heading if fits else fold(heading, _HEADER_WIDTH), justify="right")
+    table = plain_table("node", numbers=(name if fits else fold(name, _HEADER_WIDTH) for name in ("total", *plugins)))
     for row in shown.itertuples(index=False):
         style = "green" if row[0] == explanation.decision.node else None
         table.add_row(*(Text(str(cell)) for cell in row), style=style)
-    return Padding(table, (0, 0, 0, 2), expand=False)
+    return indented(table)
 
 
 def _detail_table(explanation: Explanation, names: list[str]) -> RenderableType:
     scores = explanation.score_table()
-    table = _table()
-    table.add_column("node", overflow="fold")
-    table.add_column("plugin", overflow="fold")
-    for heading in _NUMBER_COLUMNS:
-        table.add_column(heading, justify="right")
+    table = plain_table("node", "plugin", numbers=_NUMBER_COLUMNS)
     for name in names:
         style = "green" if name == explanation.decision.node else ""
         label = name
@@ -207,11 +197,7 @@ def _detail_table(explanation: Explanation, names: list[str]) -> RenderableType:
             label = ""
         total = Text(str(mine["points"].sum()), style=style or "bold")
         table.add_row("", Text("total", style=style), "", "", "", total)
-    return Padding(table, (0, 0, 0, 2), expand=False)
-
-
-def _table() -> Table:
-    return Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
+    return indented(table)
 
 
 def fold(name: str, width: int) -> str:
@@ -231,7 +217,7 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
     if explanation.gated is not None:
         return Text.assemble(("not tried", "bold red"), f": {'; '.join(explanation.gated.reasons)}")
     if explanation.on_every_node and decision.node is not None:
-        return Text.assemble(("a pod each", "bold green"), f" on {_nodes(decision.feasible)}")
+        return Text.assemble(("a pod each", "bold green"), f" on {nouns.count(decision.feasible, 'node')}")
     if any(one.decisive for one in explanation.missing):
         return Text.assemble(("no answer", "bold red"), " without the missing objects")
     if explanation.bound_to is not None and decision.node != explanation.bound_to:
@@ -250,7 +236,7 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
         return text.append(", the only feasible node")
     if decision.tied > 1:
         by = "" if seed is None else f" (seed {seed})"
-        return text.append(f", drawn{by} from {_nodes(decision.tied)} with {decision.score} points")
+        return text.append(f", drawn{by} from {nouns.count(decision.tied, 'node')} with {decision.score} points")
     beaten = next(name for name in explanation.ranking()["node"] if name != decision.node)
     ahead = int(explanation.ranking()["total"].iloc[0] - explanation.ranking()["total"].iloc[1])
     return text.append(f" with {decision.score} points, {ahead} ahead of {beaten}")

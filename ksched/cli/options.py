@@ -38,3 +38,10 @@ ExperimentFile = Annotated[
 DataFolder = Annotated[
     Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that do not ship with ksched.")
 ]
+
+# Of the commands for traces.
+TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
+RawData = Annotated[
+    Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
+]
+Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]

@@ -82,10 +82,9 @@ def _installed() -> list[dict[str, Any]]:
 
 
 def _print(plugins: list[dict[str, Any]]) -> None:
-    from rich.padding import Padding
     from rich.text import Text
 
-    from ksched.common.terminal import Console
+    from ksched.common.terminal import Console, indented
 
     console = Console(highlight=False)
     package = None
@@ -96,8 +95,8 @@ def _print(plugins: list[dict[str, Any]]) -> None:
         line = Text.assemble((plugin["name"], "bold"), "  ", ", ".join(plugin["points"]))
         if plugin["args"]:
             line.append(f"  args: {', '.join(plugin['args'])}", style="dim")
-        console.print(Padding(line, (0, 0, 0, 2), expand=False))
-        console.print(Padding(Text(plugin["summary"]), (0, 0, 0, 6), expand=False))
+        console.print(indented(line))
+        console.print(indented(Text(plugin["summary"]), 6))
 
 
 def parse_arguments(text: str) -> dict[str, Any]:

@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from ksched.cli.options import DataFolder
 from ksched.cli.timing_text import print_timing
 from ksched.cli.wide_table import print_table, same_in_all
 from ksched.common.terminal import Console
@@ -35,7 +36,6 @@ Output = Annotated[
 Only = Annotated[
     list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Run only these; repeat to add values or axes.")
 ]
-Data = Annotated[Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that do not ship with ksched.")]
 Jobs = Annotated[int | None, typer.Option("-j", "--jobs", min=1, help="Processes.", show_default="one per CPU")]
 ExecutorName = Annotated[
     str, typer.Option("--executor", metavar="processes|dask://HOST:PORT", help="Where runs are computed.")
@@ -77,7 +77,7 @@ def run(
     experiment: ExperimentFile,
     output: Output = None,
     only: Only = None,
-    data: Data = None,
+    data: DataFolder = None,
     jobs: Jobs = None,
     executor: ExecutorName = "processes",
     profile_plugins: ProfilePlugins = False,
@@ -91,7 +91,8 @@ def run(
         _show_plan(plan, output)
         return
     _check_plugins(plan, output)
-    sweep = _announced(partial(_run, output, jobs, executor, profile_plugins, events), plan)
+    run_one = partial(_run, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, events=events)
+    sweep = _announced(run_one, plan)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
@@ -101,7 +102,7 @@ def compare(
     experiment: ExperimentFile,
     output: Output = None,
     only: Only = None,
-    data: Data = None,
+    data: DataFolder = None,
     jobs: Jobs = None,
     executor: ExecutorName = "processes",
     until: Until = None,
@@ -123,7 +124,9 @@ def compare(
         _show_plan(plan, output)
         return
     _check_plugins(plan, output)
-    run_one = partial(_run, output, jobs, executor, profile_plugins, None, find_divergences=False)
+    run_one = partial(
+        _run, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, find_divergences=False
+    )
     sweep = _announced(run_one if target is None else partial(_until, target, run_one), plan)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
@@ -167,28 +170,11 @@ def _check_plugins(plan: Plan, output: Path | None) -> None:
     warn_of_own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name)), console)
 
 
-def _run(
-    output: Path | None,
-    jobs: int | None,
-    executor: str,
-    profile_plugins: bool,
-    events: Path | None,
-    plan: Plan,
-    *,
-    find_divergences: bool = True,
-) -> Sweep:
+def _run(output: Path | None, plan: Plan, **options: Any) -> Sweep:
     from ksched.experiments import run_plan
 
     with exiting_on_interrupt():
-        return run_plan(
-            plan,
-            output,
-            jobs=jobs,
-            executor=executor,
-            profile_plugins=profile_plugins,
-            events=events,
-            find_divergences=find_divergences,
-        )
+        return run_plan(plan, output, **options)
 
 
 @contextmanager

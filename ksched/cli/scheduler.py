@@ -94,6 +94,6 @@ def warn(line: str) -> None:
     typer.echo(line, err=True)
 
 
-def not_installed(error: ModuleNotFoundError, command: str) -> InputError:
-    """Build the error for a missing ``live`` extra."""
-    return InputError(f"{error.name} is not installed", where=command, hint="pip install 'ksched[live]'")
+def not_installed(error: ModuleNotFoundError, command: str, extra: str = "live") -> InputError:
+    """Build the error for a missing extra."""
+    return InputError(f"{error.name} is not installed", where=command, hint=f"pip install 'ksched[{extra}]'")

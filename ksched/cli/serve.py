@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
+from ksched.cli.scheduler import not_installed
 from ksched.common.sockets import listen
 from ksched.errors import InputError
 
@@ -49,9 +50,7 @@ def serve(
         from ksched.serve.asgi import application, server_config
         from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
     except ModuleNotFoundError as error:
-        raise InputError(
-            f"{error.name} is not installed", where="ksched serve", hint="pip install 'ksched[serve]'"
-        ) from None
+        raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
     from ksched.framework import load_configuration
     from ksched.serve.backend import Backend

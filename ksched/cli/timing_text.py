@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from rich.table import Table
-
-from ksched.common.terminal import Console
+from ksched.common.terminal import Console, plain_table
 
 if TYPE_CHECKING:
     from ksched.experiments.sweep import Sweep
@@ -26,11 +24,7 @@ def print_timing(sweep: Sweep) -> None:
     times = times[times["run_id"].isin(sweep.result.done)]
     rows = per_plugin(times)
     total = float(rows["seconds"].sum())
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
-    for heading in ("plugin", "point"):
-        table.add_column(heading)
-    for heading in ("seconds", "share", "calls", "us/call", "rows", "reused"):
-        table.add_column(heading, justify="right")
+    table = plain_table("plugin", "point", numbers=("seconds", "share", "calls", "us/call", "rows", "reused"))
     for row in rows.head(_SHOWN).to_dict("records"):
         table.add_row(*_cells(row, total))
     console.print(f"\nPlugin timing, {times['run_id'].nunique()} runs, {total:.3g} s in total")

@@ -9,21 +9,18 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
+from ksched.cli.options import RawData, TraceName
+from ksched.common.files import replacing
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
-Source = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
-Data = Annotated[
-    Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
-]
-
 
 def describe(
-    trace: Source,
+    trace: TraceName,
     output: Annotated[
         Path | None, typer.Option("--output", "-o", metavar="FILE", help="The figure, .svg or .pdf; default: NAME.svg.")
     ] = None,
-    data: Data = None,
+    data: RawData = None,
 ) -> None:
     """Summarise a trace: arrivals, run times, job sizes, users and the share of the largest jobs."""
     from ksched.cli.trace_figure import workload
@@ -43,19 +40,17 @@ def describe(
     for name, value in measures(found).items():
         table.add_row(name, shown(value))
     Console(highlight=False).print(table)
-    svg = workload(loaded.name, found).svg()
-    try:
-        path.write_bytes(pdf(svg) if path.suffix == ".pdf" else svg.encode())
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", where=str(path)) from None
+    with replacing(path, "cannot be written") as file:
+        svg = workload(loaded.name, found).svg()
+        file.write_bytes(pdf(svg) if path.suffix == ".pdf" else svg.encode())
     Console(soft_wrap=True, highlight=False).print(f"figure: {path}", markup=False)
 
 
 def fit(
-    trace: Source,
+    trace: TraceName,
     output: Annotated[Path, typer.Option("--output", "-o", metavar="FILE", help="Where to write the settings (YAML).")],
     seed: Annotated[int, typer.Option(help="Seed of the generated trace.")] = 0,
-    data: Data = None,
+    data: RawData = None,
 ) -> None:
     """Fit settings for `ksched traces generate --config` to a trace.
 

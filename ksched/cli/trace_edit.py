@@ -7,13 +7,14 @@ from typing import Annotated, Any
 
 import typer
 
+from ksched.cli.options import Force, RawData, TraceName
 from ksched.cli.trace_import import contents
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 
 def edit(
-    trace: Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")],
+    trace: TraceName,
     output: Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the result.")],
     begin: Annotated[
         str | None,
@@ -46,10 +47,8 @@ def edit(
     join: Annotated[
         list[str] | None, typer.Option(metavar="TRACE", help="Add the jobs of this trace first; repeatable.")
     ] = None,
-    data: Annotated[
-        Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
-    ] = None,
-    force: Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")] = False,
+    data: RawData = None,
+    force: Force = False,
 ) -> None:
     """Cut, filter, sample or join a trace, or change its load, nodes or constraints. The manifest records the edits.
 

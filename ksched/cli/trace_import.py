@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.table import Table
 
+from ksched.cli.options import Force
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
@@ -54,7 +55,7 @@ def import_trace(
         bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
     ] = False,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
-    force: Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")] = False,
+    force: Force = False,
 ) -> None:
     """Import a table of jobs, or Slurm accounting data, as a trace.
 

@@ -8,6 +8,7 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
+from ksched.cli.options import Force, RawData, TraceName
 from ksched.cli.trace_describe import describe, fit
 from ksched.cli.trace_edit import edit
 from ksched.cli.trace_import import contents, import_trace, print_import_notes
@@ -16,12 +17,7 @@ from ksched.errors import InputError
 
 app = typer.Typer(help="Inspect, validate, import, edit and generate workload traces.", no_args_is_help=True)
 
-TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
-Data = Annotated[
-    Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
-]
 Output = Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace.")]
-Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]
 
 app.command("import")(import_trace)
 app.command()(edit)
@@ -34,7 +30,7 @@ SEVERITY_STYLE = {"error": "bold red", "warning": "yellow", "info": "dim"}
 
 @app.command("list")
 def list_traces(
-    data: Data = None,
+    data: RawData = None,
     formats: Annotated[
         bool, typer.Option("--formats", help="List the supported formats and the files they need.")
     ] = False,
@@ -74,7 +70,7 @@ def _list_formats() -> None:
 
 
 @app.command()
-def info(trace: TraceName, data: Data = None) -> None:
+def info(trace: TraceName, data: RawData = None) -> None:
     """Show a trace's provenance, size, time span, capacity and demand."""
     from ksched.traces import load_trace
     from ksched.traces.load import RESOURCES, capacities, requests
@@ -109,7 +105,7 @@ def info(trace: TraceName, data: Data = None) -> None:
 @app.command()
 def check(
     trace: TraceName,
-    data: Data = None,
+    data: RawData = None,
     strict: Annotated[bool, typer.Option("--strict", help="Exit 1 when there are warnings or errors.")] = False,
 ) -> None:
     """Validate a trace: offered load, infeasible pods, times, units, duplicates and heavy tails."""

@@ -6,7 +6,8 @@ from typing import Annotated
 
 import typer
 
-from ksched.cli.run import Data, ExecutorName, ExperimentFile, Jobs, Output, exiting_on_interrupt
+from ksched.cli.options import DataFolder
+from ksched.cli.run import ExecutorName, ExperimentFile, Jobs, Output, exiting_on_interrupt
 from ksched.common.terminal import Console
 from ksched.errors import short_path
 
@@ -17,7 +18,7 @@ def tune(
     experiment: ExperimentFile,
     output: Output = None,
     trials: Annotated[int | None, typer.Option(min=1, help="Number of trials.", show_default="from the file")] = None,
-    data: Data = None,
+    data: DataFolder = None,
     jobs: Jobs = None,
     executor: ExecutorName = "processes",
 ) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 import rich.console
+from rich.padding import Padding
+from rich.table import Table
 from rich.text import Text
 
 if TYPE_CHECKING:
@@ -20,3 +23,18 @@ class Console(rich.console.Console):
     def status(self, status: rich.console.RenderableType, **options: Any) -> Status:
         """Show a spinner; rich would parse its text as markup regardless of the console's setting."""
         return super().status(Text(status) if isinstance(status, str) else status, **options)
+
+
+def plain_table(*texts: str, numbers: Iterable[str] = ()) -> Table:
+    """Start a borderless table with columns of texts, then right-aligned ones. Long cells are folded."""
+    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
+    for heading in texts:
+        table.add_column(heading, overflow="fold")
+    for heading in numbers:
+        table.add_column(heading, justify="right", overflow="fold")
+    return table
+
+
+def indented(content: rich.console.RenderableType, spaces: int = 2) -> Padding:
+    """Indent every line of ``content``."""
+    return Padding(content, (0, 0, 0, spaces), expand=False)

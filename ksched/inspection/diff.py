@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.inspection.explain import RunExplainer
 from ksched.inspection.recall import recall
 from ksched.inspection.recorded_choices import Choice, RecordedChoices, Streak
-from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, pods_table
+from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, read_table
 from ksched.inspection.side_by_side import Row, compared
 from ksched.inspection.specs import check_experiment_exists, fallback_note
 
@@ -194,7 +194,9 @@ class _Attempts:
 
     def __init__(self, run: RecordedRun, choices: RecordedChoices) -> None:
         by_name: dict[str, list[tuple[Any, ...]]] = {}
-        for row in zip(*pods_table(run, ["pod", "t_create_us", *_KEY]).values(), strict=True):
+        for row in zip(
+            *read_table(run.folder, "pods", ["pod", "t_create_us", *_KEY]).to_pydict().values(), strict=True
+        ):
             by_name.setdefault(row[0], []).append(row[1:])
         self.offset_us = choices.offset_us
         self.rows: dict[_AttemptKey, Streak] = {}
@@ -279,7 +281,7 @@ def _free(nodes: pd.DataFrame, node: str) -> dict[str, int]:
 def _outcomes(a: RecordedRun, b: RecordedRun, offset_us: int) -> tuple[pd.DataFrame, dict[str, int]]:
     import pandas as pd
 
-    frames = [pd.DataFrame(pods_table(run, [*_KEY, *_OUTCOME])) for run in (a, b)]
+    frames = [pd.DataFrame(read_table(run.folder, "pods", [*_KEY, *_OUTCOME]).to_pydict()) for run in (a, b)]
     for frame in frames:
         frame["t_scheduled_us"] = frame["t_scheduled_us"].astype("Int64")
     both = frames[0].merge(frames[1], on=_KEY, how="outer", suffixes=("_a", "_b"), indicator=True, sort=False)

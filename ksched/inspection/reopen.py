@@ -142,11 +142,6 @@ def _check_unique(directory: ResultDirectory, finished: list[RecordedRun]) -> No
             )
 
 
-def pods_table(run: RecordedRun, columns: list[str]) -> dict[str, list[Any]]:
-    """Read columns of a run's ``pods`` table."""
-    return dict(read_table(run.folder, "pods", columns).to_pydict())
-
-
 def read_table(folder: Path, name: str, columns: list[str] | None = None, keep: RowFilter | None = None) -> pa.Table:
     """Read a run's table in batches, so that only the rows to ``keep`` stay in memory. InputError if it is damaged."""
     with open_table(folder, name) as file:

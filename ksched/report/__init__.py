@@ -16,35 +16,24 @@ import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from ksched.report.analysis.comparison import Comparison, compare
-    from ksched.report.charts.figure import Figure
-    from ksched.report.data.opening import open_results
-    from ksched.report.data.results import Results, Run, RunTables
-    from ksched.report.metrics.registry import Metric, all_metrics, find_metric, metric
-    from ksched.report.page.terminal import comparison_table
-    from ksched.report.plotting import plot
-    from ksched.report.statistics import PairedDifference, holm, paired_difference
-    from ksched.report.write import write_report
+    from ksched.report.analysis.comparison import Comparison as Comparison
+    from ksched.report.analysis.comparison import compare as compare
+    from ksched.report.charts.figure import Figure as Figure
+    from ksched.report.data.opening import open_results as open_results
+    from ksched.report.data.results import Results as Results
+    from ksched.report.data.results import Run as Run
+    from ksched.report.data.results import RunTables as RunTables
+    from ksched.report.metrics.registry import Metric as Metric
+    from ksched.report.metrics.registry import all_metrics as all_metrics
+    from ksched.report.metrics.registry import find_metric as find_metric
+    from ksched.report.metrics.registry import metric as metric
+    from ksched.report.page.terminal import comparison_table as comparison_table
+    from ksched.report.plotting import plot as plot
+    from ksched.report.statistics import PairedDifference as PairedDifference
+    from ksched.report.statistics import holm as holm
+    from ksched.report.statistics import paired_difference as paired_difference
+    from ksched.report.write import write_report as write_report
 
-__all__ = [
-    "Comparison",
-    "Figure",
-    "Metric",
-    "PairedDifference",
-    "Results",
-    "Run",
-    "RunTables",
-    "all_metrics",
-    "compare",
-    "comparison_table",
-    "find_metric",
-    "holm",
-    "metric",
-    "open_results",
-    "paired_difference",
-    "plot",
-    "write_report",
-]
 
 # The module of each public name.
 _HOME = {
@@ -66,6 +55,7 @@ _HOME = {
     "plot": "plotting",
     "write_report": "write",
 }
+__all__ = list(_HOME)
 
 
 def __getattr__(name: str) -> Any:

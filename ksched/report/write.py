@@ -124,7 +124,7 @@ def _write_page(
     figure_width: float | None,
 ) -> None:
     from ksched.report import charts
-    from ksched.report.page import html, statistics
+    from ksched.report.page import html
 
     drawn = charts.all_figures(comparison)
     if published is not None:
@@ -132,7 +132,7 @@ def _write_page(
             drawn[workload] += charts.published_curves(comparison, published, workload)
     page = html.render(comparison, drawn, divergences, parts)
     (folder / "index.html").write_text(page, encoding="utf-8", newline="\n")
-    (folder / "statistics.html").write_text(statistics.render(comparison), encoding="utf-8", newline="\n")
+    (folder / "statistics.html").write_text(html.render_statistics(comparison), encoding="utf-8", newline="\n")
     if figure_width is None:
         return
     (folder / "figures").mkdir()

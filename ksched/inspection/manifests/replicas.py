@@ -1,4 +1,4 @@
-"""Count how many of a workload's missing replicas fit."""
+"""Count how many of a workload's missing replicas fit, and show gang plugins the other members of a pod's gang."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from ksched.common.nouns import count
 from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
+from ksched.framework.gangs import tracked_gang
 from ksched.inspection.manifests.objects import Manifests
+from ksched.inspection.manifests.target import Target
 from ksched.objects import KubeObject, LabelSelectorMatcher, Pod
 from ksched.objects.apis.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.batch import JOB_NAME_LABEL, CronJob, Job
@@ -92,3 +94,27 @@ def _fill(framework: Framework, pod: PodView, number: int) -> tuple[list[str], s
         for copy, _ in placed:
             framework.table.remove_pod(copy.uid)
     return [node for _, node in placed], message
+
+
+def add_gang(given: Manifests, framework: Framework, target: Target, pod: PodView) -> tuple[str, ...]:
+    """Enqueue the pod with its gang, including pods that its workload has yet to create. Return any warning."""
+    name = tracked_gang(pod.pod)
+    if name is None:
+        return ()
+    if not framework.permits:
+        return (f"the gang {name} is ignored: pass a --profile that enables Coscheduling",)
+    for member in (pod, *_others(given, target, pod)):
+        framework.objects.gangs.put(member)
+        if not member.spec.node_name:
+            framework.pre_enqueue(member)
+    return ()
+
+
+def _others(given: Manifests, target: Target, pod: PodView) -> Iterator[PodView]:
+    for other in given.every(Pod):
+        is_member = other.namespace == pod.pod.namespace and tracked_gang(other) == tracked_gang(pod.pod)
+        if is_member and other.status.phase not in FINISHED and other.key not in (pod.key, *target.instead_of):
+            is_alike = other.spec.containers == pod.spec.containers and not other.spec.node_name
+            yield PodView(other.replaced(spec=pod.spec) if is_alike else other)
+    for index in range(1, 0 if target.workload is None else missing_replicas(given, target.workload)):
+        yield PodView(pod.pod.replaced(metadata=pod.pod.metadata.replaced(name=f"{pod.name}+{index}", uid=None)))

@@ -173,6 +173,11 @@ class Comparison:
         return frozenset(key[2:] for key in self._means)
 
     @cached_property
+    def timed(self) -> bool:
+        """Whether some run is a replay with times."""
+        return any(run.pending_time_meaningful for run in self.results.finished)
+
+    @cached_property
     def resources(self) -> list[str]:
         """The resources, most contended first."""
         return by_pressure(self.per_replay, self.baseline)
@@ -330,26 +335,16 @@ def compare(
     )
 
 
-def metric_pairs(results: Results, known: Mapping[str, Metric]) -> pd.DataFrame:
-    """Compute only ``Comparison.pairs``, for some metrics. Raise PluginError if one fails."""
-    return pairs_and_estimates(results, known)[0]
-
-
 def pairs_and_estimates(
     results: Results, known: Mapping[str, Metric]
 ) -> tuple[pd.DataFrame, dict[tuple[str, ...], Estimate]]:
-    """Return :func:`metric_pairs` and the estimates from them, by KEYS."""
-    grid, collected = _collected(results, known)
-    pairs = _pairs(grid, known, _parts(collected, known), collected)
-    return pairs, _estimates(grid, known, pairs, collected)
-
-
-def _collected(results: Results, known: Mapping[str, Metric]) -> tuple[Grid, Collected]:
+    """Compute only ``Comparison.pairs`` of some metrics and estimates by KEYS. Raise PluginError if one fails."""
     grid = Grid(results, baseline_of(results, None))
     collected = collect(grid, known, diagnose=False)
     for failure in collected.failures.values():
         raise failure
-    return grid, collected
+    pairs = _pairs(grid, known, _parts(collected, known), collected)
+    return pairs, _estimates(grid, known, pairs, collected)
 
 
 def _family(
@@ -411,19 +406,12 @@ def _of_replays(values: pd.DataFrame, grid: Grid) -> pd.DataFrame:
 
 
 def _pairs(
-    grid: Grid,
-    known: Mapping[str, Metric],
-    parts: Mapping[str, Sequence[str]],
-    collected: Collected,
-    *,
-    pooled: bool = False,
+    grid: Grid, known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], collected: Collected
 ) -> pd.DataFrame:
     rows: list[tuple[Any, ...]] = []
     for policy in grid.policies[1:] if grid.baseline in grid.policies else ():
         for workload in grid.workloads:
             shared = [pair for pair, runs in grid.of(workload) if policy in runs and grid.baseline in runs]
-            if shared and pooled and workload in grid.continuous:
-                shared = [ALL_WINDOWS]
             empty = any((name, workload) in collected.refusals for name in (policy, grid.baseline))
             for metric in known.values():
                 if empty and metric.name not in STILL_COMPARED:
@@ -464,12 +452,11 @@ def _frame(
     pairs: pd.DataFrame,
     collected: Collected,
     primary: Set[Key],
-    baseline: str = "",
-    estimates: Mapping[tuple[str, ...], Estimate] | None = None,
+    baseline: str,
+    estimates: Mapping[tuple[str, ...], Estimate],
 ) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
     samples = _samples(pairs)
-    estimates = _estimates(None, known, pairs, collected) if estimates is None else estimates
     for key, estimate in estimates.items():
         policy, workload, name, part = key
         row = _row(key, known[name], estimate, samples[key][0] - samples[key][1], collected)

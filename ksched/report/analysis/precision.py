@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
 from ksched.report.analysis.batches import REASONS
@@ -97,7 +97,9 @@ def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> 
             states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate.found))
     enough = bool(states) and all(state.enough for _, state in states.values())
     stop = Stop(enough, _text(target, states, len(seeds), total, enough))
-    write_stop(directory, stop, [run.run_id for run in results.finished])
+    record = {"enough": enough, "text": stop.text, "run_ids": sorted({run.run_id for run in results.finished})}
+    with replacing(directory / STOP_FILE, "cannot write") as file:
+        file.write_text(json.dumps(record, indent=1) + "\n", encoding="utf-8")
     return stop
 
 
@@ -135,14 +137,3 @@ def _text(
 
 def _share(state: statistics.Precision) -> float:
     return math.inf if math.isnan(state.width) else state.width / state.target
-
-
-def write_stop(directory: Path, stop: Stop, run_ids: Sequence[str]) -> None:
-    """Atomically store the reason for stopping and the runs it was based on."""
-    temporary = directory / f".{STOP_FILE}.{os.getpid()}"
-    text = json.dumps({"enough": stop.enough, "text": stop.text, "run_ids": sorted(set(run_ids))}, indent=1)
-    try:
-        temporary.write_text(text + "\n", encoding="utf-8")
-        os.replace(temporary, directory / STOP_FILE)
-    except OSError as error:
-        raise InputError(f"cannot write: {error.strerror or error}", where=str(directory / STOP_FILE)) from error

@@ -10,8 +10,8 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts import bars, curves, forest, heat_maps
 from ksched.report.charts.fault_marks import collect_marks
 from ksched.report.charts.figure import Figure, pdf, theme
+from ksched.report.charts.forest import rank_plot
 from ksched.report.charts.published import published_curves
-from ksched.report.charts.rank_plot import rank_plot
 from ksched.report.charts.seeds import by_seed
 from ksched.report.charts.sweep import sweeps
 from ksched.report.views import series

@@ -8,9 +8,11 @@ import pandas as pd
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.charts.spec import mark
 
 _COLOUR = "#d64545"
 """Readable on a light page and a dark one."""
+_NAME = {"field": "fault", "type": "nominal"}
 MOST_LABELS = 6
 """With more faults than this, labels appear only as tooltips."""
 _APART = 0.045
@@ -49,27 +51,11 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
 
 
 def _bands(rows: list[dict[str, Any]], **look: Any) -> dict[str, Any]:
-    return {
-        "data": {"values": rows},
-        "mark": {"type": "rect", "color": _COLOUR, "stroke": _COLOUR, **look},
-        "encoding": {
-            "x": {"field": "begin", "type": "quantitative"},
-            "x2": {"field": "end"},
-            "tooltip": {"field": "fault", "type": "nominal"},
-        },
-    }
+    x, style = {"field": "begin", "type": "quantitative"}, {"color": _COLOUR, "stroke": _COLOUR, **look}
+    return {"data": {"values": rows}, **mark("rect", style, x=x, x2={"field": "end"}, tooltip=_NAME)}
 
 
 def _labels(rows: list[dict[str, Any]]) -> dict[str, Any]:
-    return {
-        "data": {"values": rows},
-        "mark": {
-            "type": "text", "angle": 90, "align": "left", "baseline": "bottom", "dx": 4, "dy": -2,
-            "color": _COLOUR,
-        },
-        "encoding": {
-            "x": {"field": "label", "type": "quantitative"},
-            "y": {"value": 0},
-            "text": {"field": "fault", "type": "nominal"},
-        },
-    }  # fmt: skip
+    x = {"field": "label", "type": "quantitative"}
+    style = {"angle": 90, "align": "left", "baseline": "bottom", "dx": 4, "dy": -2, "color": _COLOUR}
+    return {"data": {"values": rows}, **mark("text", style, x=x, y={"value": 0}, text=_NAME)}

@@ -1,4 +1,4 @@
-"""Forest plots: paired differences with their intervals."""
+"""Forest plots: paired differences with their intervals, and mean ranks with Nemenyi's critical difference."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.page.headlines import HEADLINES, headline_columns, ordered, separating_column
-from ksched.report.page.numbers import capitalised
+from ksched.report.page.headlines import HEADLINES, headline_columns, ordered, rows_of, separating_column
+from ksched.report.page.leaders import ranks
+from ksched.report.page.numbers import capitalised, p_text
 from ksched.report.page.significance import VERDICT_NAMES
 from ksched.report.page.terms import name_of
 
@@ -32,6 +33,7 @@ _SHAPES = {
 }
 MOST_PANELS = 36
 """Maximum number of panels; the matrix covers more workloads."""
+_AHEAD = "#2f6fde"
 
 
 def over_workloads(comparison: Comparison) -> list[Figure]:
@@ -39,8 +41,7 @@ def over_workloads(comparison: Comparison) -> list[Figure]:
     if len(comparison.workloads) > MOST_PANELS:
         return []
     column = separating_column(comparison)
-    rows = comparison.frame
-    rows = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    rows = rows_of(comparison.frame, column)
     return _forest(comparison, rows, "workload", f"{column.title}: difference from {comparison.baseline}")
 
 
@@ -98,3 +99,41 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
 def _panel(title: str, unit: str) -> str:
     unit = "pp" if unit == "%" else unit
     return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
+
+
+def rank_plot(comparison: Comparison) -> list[Figure]:
+    """Draw mean ranks with half a critical difference on either side, so that disjoint bars differ significantly.
+    Nothing when there are too few workloads or policies to rank."""
+    column = separating_column(comparison)
+    found = ranks(comparison, column)
+    if found is None:
+        return []
+    half = found.critical_difference / 2
+    first = found.ranks[0]
+    frame = pd.DataFrame({"policy": found.policies, "rank": found.ranks})
+    frame["lo"], frame["hi"] = frame["rank"] - half, frame["rank"] + half
+    frame["standing"] = [
+        "not significantly worse" if rank - first <= found.critical_difference else "significantly worse"
+        for rank in found.ranks
+    ]
+    shade = mapped("standing", {"not significantly worse": _AHEAD, "significantly worse": NEUTRAL}, "circle")
+    x = number("rank", "Mean rank (1 is best)", scale={"zero": False, "padding": 8})
+    y, details = category("policy", found.policies), tooltip("policy", rank="mean rank")
+    layers = [
+        mark("rule", {"strokeWidth": 2}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y, color=shade),
+        mark("circle", {"size": 70, "opacity": 1}, x=x, y=y, color=shade, tooltip=details),
+    ]
+    spec = chart(frame, layers, max(60, 26 * len(frame)))
+    caption = (
+        f"Each of {found.workloads} workloads ranks the policies by their mean over seeds; those that did less "
+        "work come last. Bars reach half of "
+        f"Nemenyi's critical difference ({found.critical_difference:.2f}) to either side: where two do not overlap, "
+        "the policies differ at the 5% level. Friedman's test, Iman and Davenport's F: p "
+        f"{_p(found.p_f)} (Demšar 2006)."
+    )
+    return [Figure("ranks", f"{column.title}: ranks over all workloads", caption, spec)]
+
+
+def _p(p: float) -> str:
+    text = p_text(p)
+    return text if text.startswith("<") else f"= {text}"

@@ -18,7 +18,7 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import resources_by_pressure, separating_column
+from ksched.report.page.headlines import rows_of, separating_column
 from ksched.report.page.numbers import capitalised
 from ksched.report.views.node_use import label_expression, node_use
 
@@ -29,8 +29,7 @@ _INK = "#23272f"
 
 def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[Figure]:
     """Draw the most contended resource's allocation per node over time, a panel per policy, marking ``faults``."""
-    pressed = resources_by_pressure(comparison)
-    use = node_use(comparison, workload, pressed[0]) if pressed else None
+    use = node_use(comparison, workload, comparison.resources[0]) if comparison.resources else None
     if use is None:
         return []
     last = use.width * (int(use.cells["bin"].max()) + 1)
@@ -75,8 +74,7 @@ def _label(labels: tuple[str, ...]) -> str:
 def matrix(comparison: Comparison) -> list[Figure]:
     """Draw the separating metric by policy and workload: green is better, a star is significant."""
     column = separating_column(comparison)
-    rows = comparison.frame
-    rows = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    rows = rows_of(comparison.frame, column)
     better = comparison.metrics[column.metric].better
     if not len(rows) or better == "none" or len(comparison.workloads) > MOST_WORKLOADS:
         return []

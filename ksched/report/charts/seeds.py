@@ -14,9 +14,8 @@ from ksched.report.charts.spec import (
     policy_colour,
     tooltip,
 )
-from ksched.report.page.headlines import Column, headline_columns, ordered, separating_column
+from ksched.report.page.headlines import Column, column_name, headline_columns, ordered, rows_of, separating_column
 from ksched.report.page.numbers import capitalised, listed, scale
-from ksched.report.page.terms import name_of
 
 MOST_PANELS = 3
 _BETTER = {"lower": "lower is better", "higher": "higher is better"}
@@ -29,9 +28,9 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     rows = rows[[(policy, workload) not in comparison.refusals for policy in rows["policy"]]]
     panels: list[Spec] = []
     for column in _ordered_columns(comparison, workload):
-        selected = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+        selected = rows_of(rows, column)
         if selected["value"].nunique() > 1 and len(panels) < MOST_PANELS:
-            name = name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
+            name = column_name(comparison, column)
             panels.append(_panel(comparison, workload, selected, name, column))
     if not panels:
         return []

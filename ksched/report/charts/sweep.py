@@ -15,7 +15,7 @@ from ksched.report.charts.spec import (
     number,
     tooltip,
 )
-from ksched.report.page.headlines import HEADLINES, heading, headline_columns
+from ksched.report.page.headlines import HEADLINES, heading, headline_columns, rows_of
 from ksched.report.page.numbers import scale
 from ksched.report.views.sweeps import differing, sweep, swept_axes
 
@@ -40,7 +40,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         return []
     panels = []
     for column in shown:
-        selected = frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]
+        selected = rows_of(frame, column)
         unit = comparison.metrics[column.metric].unit
         chosen = scale(unit, *selected["y"])
         title = heading(comparison, column, marked=False)

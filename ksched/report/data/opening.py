@@ -58,24 +58,21 @@ def open_results(directory: Path | str) -> Results:
         directory,
         plan=plan,
         experiment=experiment,
-        finished=finished,
-        failed=failed,
+        finished=tuple(finished),
+        failed=tuple(failed),
         planned=len(planned_ids) or len(finished) + len(failed),
         stale=len(set(facts) - planned_ids) if cells else 0,
     )
 
 
 def _check_directory(directory: Path) -> None:
-    if directory.is_dir() and not ((directory / "plan.json").exists() or (directory / "runs").exists()):
-        if (directory / "experiment.yaml").exists():
-            raise InputError(
-                "this is the folder of an experiment, not of its results", where=str(directory), hint=_GIVE
-            )
-        raise InputError("this directory holds no results", where=str(directory), hint=_GIVE)
     if directory.is_file():
         raise InputError("this is a file, not a directory of results", where=str(directory), hint=_GIVE)
     if not directory.is_dir():
         raise InputError("there is no such directory", where=str(directory), hint=_GIVE)
+    has_results = (directory / "plan.json").exists() or (directory / "runs").exists()
+    if not has_results and (directory / "experiment.yaml").exists():
+        raise InputError("this is the folder of an experiment, not of its results", where=str(directory), hint=_GIVE)
 
 
 def _read_plan(path: Path) -> dict[str, Any]:

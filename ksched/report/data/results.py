@@ -13,10 +13,10 @@ Opening reads the small JSON files only; Parquet is read on demand, and only the
 
 from __future__ import annotations
 
-import json
+import math
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
 from itertools import groupby
 from pathlib import Path
@@ -144,18 +144,13 @@ class Run:
         try:
             with pq.ParquetFile(path) as file:
                 yield file
-        except FileNotFoundError as error:
-            raise InputError(
-                f"the table {table!r} of this run is missing",
-                where=str(path),
-                hint=f"remove {self.path} and run the experiment again: only this run will be repeated",
-            ) from error
         except (pa.ArrowInvalid, OSError) as error:
-            raise InputError(
-                f"this is not a readable Parquet file ({str(error).splitlines()[0]})",
-                where=str(path),
-                hint=f"remove {self.path} and run the experiment again: only this run will be repeated",
-            ) from error
+            if isinstance(error, FileNotFoundError):
+                problem = f"the table {table!r} of this run is missing"
+            else:
+                problem = f"this is not a readable Parquet file ({str(error).splitlines()[0]})"
+            hint = f"remove {self.path} and run the experiment again: only this run will be repeated"
+            raise InputError(problem, where=str(path), hint=hint) from error
 
     def table(self, table: str, columns: Sequence[str] | None = None) -> pd.DataFrame:
         """Read one table of this run as a DataFrame; nullable integers stay exact (pandas Int64).
@@ -413,9 +408,8 @@ class RunTables:
         limited = RunTables(self.run)
         limited._unmeasured, limited._replay = self._unmeasured, self._replay
         limited._optional = self._optional
-        for name in ("nodes", "samples", "resources"):
-            if name in self.__dict__:
-                limited.__dict__[name] = self.__dict__[name]
+        for name in self.__dict__.keys() & {"nodes", "samples", "resources"}:
+            limited.__dict__[name] = self.__dict__[name]
         limited.__dict__["pods"] = self.pods[kept]
         limited.__dict__["replicas"] = self.replicas[replicas]
         limited.__dict__["job_records"] = self.job_records[is_among(self.job_records["job"], limited.replicas["job"])]
@@ -463,6 +457,7 @@ def once_a_run(compute: F) -> F:
     return cast(F, cached)
 
 
+@dataclass(eq=False, repr=False)
 class Results:
     """An opened result directory. Make one with :func:`open_results`.
 
@@ -471,24 +466,13 @@ class Results:
         ['finished', 'finished']
     """
 
-    def __init__(
-        self,
-        directory: Path,
-        *,
-        plan: Mapping[str, Any],
-        experiment: Mapping[str, Any],
-        finished: Sequence[Run],
-        failed: Sequence[FailedRun],
-        planned: int,
-        stale: int,
-    ) -> None:
-        self.directory = directory
-        self.plan = plan
-        self.experiment = experiment
-        self.finished = tuple(finished)
-        self.failed = tuple(failed)
-        self.planned = planned
-        self.stale = stale
+    directory: Path
+    plan: Mapping[str, Any]
+    experiment: Mapping[str, Any]
+    finished: Sequence[Run]
+    failed: Sequence[FailedRun]
+    planned: int
+    stale: int
 
     @property
     def name(self) -> str:
@@ -503,11 +487,8 @@ class Results:
     @property
     def origin(self) -> Path:
         """The folder of the experiment file, if recorded; otherwise the result directory."""
-        path = self.directory / "origin.json"
-        try:
-            return Path(json.loads(path.read_text(encoding="utf-8"))["experiment"]).parent
-        except (OSError, ValueError, TypeError, KeyError):
-            return self.directory
+        recorded = read_json(self.directory / "origin.json").get("experiment")
+        return Path(recorded).parent if isinstance(recorded, str) else self.directory
 
     @property
     def stopped(self) -> str:
@@ -521,16 +502,9 @@ class Results:
 
     def of_seeds(self, seeds: Sequence[str]) -> Results:
         """Return the results of some seeds, given by their names in ``axes["seed"]``."""
-        kept = set(seeds)
-        return Results(
-            self.directory,
-            plan=self.plan,
-            experiment=self.experiment,
-            finished=[run for run in self.finished if run.axes.get(SEED_AXIS) in kept],
-            failed=[run for run in self.failed if run.axes.get(SEED_AXIS) in kept],
-            planned=self.planned,
-            stale=self.stale,
-        )
+        finished = tuple(run for run in self.finished if run.axes.get(SEED_AXIS) in seeds)
+        failed = tuple(run for run in self.failed if run.axes.get(SEED_AXIS) in seeds)
+        return replace(self, finished=finished, failed=failed)
 
     @cached_property
     def axes(self) -> dict[str, tuple[str, ...]]:
@@ -633,6 +607,14 @@ def natural_key(text: str) -> tuple[int, float, str]:
         return (0, float(text), text)
     except ValueError:
         return (1, 0.0, text)
+
+
+def is_number(text: str) -> bool:
+    """Test whether a text is a finite number."""
+    try:
+        return math.isfinite(float(text))
+    except ValueError:
+        return False
 
 
 def _check_columns(wanted: Sequence[str], present: Sequence[str], where: str) -> None:

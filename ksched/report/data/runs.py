@@ -137,7 +137,7 @@ def results(
     if not directories:
         raise InputError("give at least one result directory")
     frames: list[pd.DataFrame] = []
-    for listing in _listings(directories):
+    for listing in map(list_runs, directories):
         selected = listing.select(only, status)
         frame = _frame(selected, [(run, run.axes) for run in selected.runs], _metrics(metrics))
         if len(directories) > 1:
@@ -158,7 +158,7 @@ def side_by_side(
     One row a combination of values; for each directory the number of finished cells (``<directory>: runs``) and the
     mean of every metric over them (``<directory>: <metric>``). InputError when there is no axis to join on.
     """
-    listings = list(_listings(directories))
+    listings = list(map(list_runs, directories))
     shared = [name for name in listings[0].axes if all(name in other.axes for other in listings)]
     for name in by:
         check_axis(shared, name, where="--by")
@@ -180,10 +180,6 @@ def side_by_side(
     return joined.reset_index().sort_values(
         keys, key=lambda column: column.map(order[str(column.name)]), kind="stable", ignore_index=True
     )
-
-
-def _listings(directories: Iterable[Path | str]) -> Iterator[Listing]:
-    return (list_runs(directory) for directory in directories)
 
 
 def _labels(directories: Sequence[Path | str]) -> list[str]:
@@ -280,7 +276,8 @@ def run_differences(one: Path | str, other: Path | str) -> pd.DataFrame:
     A run is named by its folder (``DIR/runs/ID``), by ``DIR/ID`` where a unique prefix of the id is enough, or by
     ``DIR/axis=value,axis=value``. InputError when it matches no run, or several.
     """
-    first, second = (dict(_identity(_facts_of(str(run)))) for run in (one, other))
+    facts = (read_json(Path(run, "run.json")) or _find(str(run)).facts for run in (one, other))
+    first, second = (dict(_identity(each)) for each in facts)
     rows = [
         (key, first.get(key, ABSENT), second.get(key, ABSENT))
         for key in {**first, **second}
@@ -313,11 +310,6 @@ def _label(entry: Any, position: int) -> Any:
     if isinstance(entry, Mapping):
         return entry.get("name", entry.get("schedulerName", position))
     return position
-
-
-def _facts_of(reference: str) -> dict[str, Any]:
-    facts = read_json(Path(reference) / "run.json")
-    return facts or dict(_find(reference).facts)
 
 
 def _find(reference: str) -> ListedRun:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import importlib
-import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from ksched.errors import InputError
+from ksched.common.files import replacing
 
 EXPORTS = {"load-curves": "ksched.report.export.load_curves"}
 """Name -> module with ``export(results)``, which returns file name -> content."""
@@ -24,16 +23,8 @@ def write_exports(directory: Path | str) -> list[Path]:
     written = []
     for name in results.experiment.get("exports") or ():
         files: Mapping[str, bytes] = importlib.import_module(EXPORTS[name]).export(results)
-        written += [_written(Path(directory) / file, content) for file, content in files.items()]
+        for file, content in files.items():
+            written.append(Path(directory) / file)
+            with replacing(written[-1], "cannot write this file") as fresh:
+                fresh.write_bytes(content)
     return written
-
-
-def _written(path: Path, content: bytes) -> Path:
-    fresh = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        fresh.write_bytes(content)
-        os.replace(fresh, path)
-    except OSError as error:
-        fresh.unlink(missing_ok=True)
-        raise InputError(f"cannot write this file: {error.strerror or error}", where=str(path)) from error
-    return path

@@ -15,10 +15,10 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
 from ksched.errors import InputError
+from ksched.report.data.job_classes import Floats
 from ksched.report.data.results import POLICY_AXIS, Results, Run
 
 # Text in CSV files that spreadsheets open: names of policies and workloads must not be taken for formulas.
@@ -54,8 +54,6 @@ KEYS = ("workload", "sc_policy", "tune", "seed")
 WORKLOAD_AXIS = "workload"
 LAST_PERCENT = 130
 _COLUMNS = ("arrived_pods", "arrived_gpu_milli", "used", "q3_satisfied")
-
-Floats = npt.NDArray[np.float64]
 
 
 class Curves(NamedTuple):

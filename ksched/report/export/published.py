@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -17,6 +17,7 @@ import pandas as pd
 from ksched.common.csv_files import read_text
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.results import is_number
 from ksched.report.export.load_curves import FILES, KEYS, LAST_PERCENT, cells, curves_of, key, original
 from ksched.report.views.series import runs_of
 
@@ -142,44 +143,18 @@ def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
             where=str(folder),
             hint="`ksched run` writes it where the experiment says 'exports: [load-curves]'",
         )
-    found = _by_run(_rows(path, percents))
+    table = read_text(path, (*KEYS, *percents))
+    found: Rows = {}
+    for line, *values in zip(table.lines, *(column.to_pylist() for column in table.columns.values()), strict=True):
+        where, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
+        for percent in filter(str.isdecimal, row):
+            if row[percent] and not is_number(row[percent]):
+                raise InputError(f"column {percent}: {row[percent]!r} is not a finite number", where=where)
+        run = tuple(original(row[name]) for name in KEYS)
+        if run in found:
+            hint = "leave one line a run: which of them counts cannot be told"
+            raise InputError(f"the run {', '.join(run)} is in this file twice", where=where, hint=hint)
+        found[run] = row
     if not found:
         raise InputError("the file has no rows", where=str(path), hint="no run is finished yet")
     return found
-
-
-def _by_run(rows: Iterable[tuple[str, dict[str, str]]]) -> Rows:
-    found: Rows = {}
-    for location, row in rows:
-        run = tuple(original(row[name]) for name in KEYS)
-        if run in found:
-            raise InputError(
-                f"the run {', '.join(run)} is in this file twice",
-                where=location,
-                hint="leave one line a run: which of them counts cannot be told",
-            )
-        found[run] = row
-    return found
-
-
-def _rows(path: Path, percents: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
-    """Read each row with its location."""
-    table = read_text(path, (*KEYS, *percents))
-    columns = [column.to_pylist() for column in table.columns.values()]
-    for line, *values in zip(table.lines, *columns, strict=True):
-        location, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
-        _check(row, location)
-        yield location, row
-
-
-def _check(row: Mapping[str, str], where: str) -> None:
-    for percent in filter(str.isdecimal, row):
-        if row[percent] and not _is_finite(row[percent]):
-            raise InputError(f"column {percent}: {row[percent]!r} is not a finite number", where=where)
-
-
-def _is_finite(text: str) -> bool:
-    try:
-        return math.isfinite(float(text))
-    except ValueError:
-        return False

@@ -7,10 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+import pandas as pd
+
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.primary import asked_about
 from ksched.report.page.numbers import Scale, shared_scale
-from ksched.report.page.terms import display_name
+from ksched.report.page.terms import display_name, name_of
 
 
 @dataclass(frozen=True)
@@ -32,9 +34,8 @@ HEADLINES = 6
 
 def headline_columns(comparison: Comparison) -> list[Column]:
     """List the headline metrics that are defined, primary ones first."""
-    timed = any(run.pending_time_meaningful for run in comparison.results.finished)
-    statistic = "mean" if timed else "final"
-    resources = resources_by_pressure(comparison)
+    statistic = "mean" if comparison.timed else "final"
+    resources = comparison.resources
     wanted = [*comparison.primary, ("scheduled_pods", ""), ("job_completion_mean", ""), ("job_wait_p95", "")]
     wanted += [(f"stranded_{statistic}", r) for r in resources[:1]]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[:1]]
@@ -64,7 +65,7 @@ def main_columns(comparison: Comparison) -> list[Column]:
     A replay without times has scheduled pods, utilisation and fragmentation instead.
     """
     busiest = comparison.resources[:1]
-    if any(run.pending_time_meaningful for run in comparison.results.finished):
+    if comparison.timed:
         chosen = {name.rpartition("_")[0] for name, _ in comparison.primary}
         wait = "pending" if "pending" in chosen and "job_wait" not in chosen else "job_wait"
         keys = [(name, "") for name in ("job_completion_mean", f"{wait}_mean", f"{wait}_p99", "makespan")]
@@ -89,9 +90,14 @@ def heading(comparison: Comparison, column: Column, *, marked: bool = True) -> s
     return column.title if is_primary or not marked else f"{column.title} (not tested)"
 
 
-def resources_by_pressure(comparison: Comparison) -> list[str]:
-    """Return resources, the most contended first (highest peak allocation of the baseline)."""
-    return comparison.resources
+def column_name(comparison: Comparison, column: Column) -> str:
+    """Name a column's metric in a sentence."""
+    return name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
+
+
+def rows_of(frame: pd.DataFrame, column: Column) -> pd.DataFrame:
+    """Select the rows of a column's metric and part."""
+    return frame[(frame["metric"] == column.metric) & (frame["part"] == column.part)]
 
 
 def cell(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Any] | None:
@@ -147,11 +153,10 @@ def separating_column(comparison: Comparison) -> Column:
     correction covers this selection.
     """
     columns = headline_columns(comparison)
-    rows = comparison.frame
     chosen = comparison.primary if comparison.declared else asked_about(comparison.results.experiment)
     differing = []
     for column in columns:
-        verdicts = set(rows["verdict"][(rows["metric"] == column.metric) & (rows["part"] == column.part)]) - {"equal"}
+        verdicts = set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}
         if not verdicts:
             continue
         if (column.metric, column.part) in chosen or verdicts & {"better", "worse", INCOMPARABLE}:

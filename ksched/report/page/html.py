@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from functools import cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ksched._compat import renamed_argument
 from ksched.report import charts
@@ -30,9 +30,14 @@ from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import describe_workload, describe_workloads, table_notes
 from ksched.report.page.section import Section
 from ksched.report.page.tables import Cell, Matrix, policy_table, workload_table
+from ksched.report.page.terms import display_name
 from ksched.report.views.gantt import gantt
 from ksched.report.views.series import unscheduled_table
 from ksched.result_directory.layout import kubernetes_of
+from ksched.shipped import shipped
+
+if TYPE_CHECKING:
+    from jinja2 import Template
 
 MOST_HEADS = 5
 """Primary metrics shown below the main table."""
@@ -40,6 +45,7 @@ SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MOST_CARDS = 12
 """Maximum number of policies described individually."""
+STATISTICS_PAGE = "docs/background/statistics.md"
 
 
 @renamed_argument("departed", "divergences")
@@ -51,16 +57,6 @@ def render(
 ) -> str:
     """Render the page. ``figures``: workload -> its figures; those under "" are about all workloads. ``divergences``:
     where each policy first diverges from the baseline. ``sections``: workload -> its sections."""
-    import jinja2
-
-    environment = jinja2.Environment(
-        loader=jinja2.PackageLoader("ksched.report"),
-        autoescape=True,
-        undefined=jinja2.StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    environment.filters["unbroken"] = _unbroken
     multiple = len(comparison.workloads) > 1
     main, others = main_columns(comparison), other_primary_columns(comparison)[:MOST_HEADS]
     known = policy_descriptions(comparison)
@@ -72,7 +68,7 @@ def render(
     picture = (overview or [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own])[:1]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
-    return environment.get_template("report.html.j2").render(
+    return _template("report.html.j2").render(
         name=comparison.results.name,
         question=comparison.results.question,
         finding=summary.finding(comparison),
@@ -294,3 +290,33 @@ def _version(run: Run) -> str:
     if isinstance(ran, Mapping):
         return f"{ran.get('version', '?')}, source {str(ran.get('source', '?'))[:16]}"
     return str(ran or "not recorded")
+
+
+def render_statistics(comparison: Comparison) -> str:
+    """Render the documentation's page on statistics and the report's metric definitions, for reading offline."""
+    from markdown_it import MarkdownIt
+
+    text = shipped(STATISTICS_PAGE).read_text(encoding="utf-8")
+    # Other pages of the documentation are not here.
+    text = re.sub(r"\[([^\]]+)\]\((?![a-z]+:|#)[^)]*\)", r"\1", text)
+    text = re.sub(r"<!--.*?-->\n?", "", text, flags=re.DOTALL)
+    names = comparison.per_run.dropna(subset=["value"])["metric"].unique()
+    return _template("statistics.html.j2").render(
+        name=comparison.results.name,
+        document=MarkdownIt("commonmark", {"html": False}).enable("table").render(text),
+        metrics=[(display_name(comparison.metrics[name]), comparison.metrics[name]) for name in names],
+    )
+
+
+def _template(name: str) -> Template:
+    import jinja2
+
+    environment = jinja2.Environment(
+        loader=jinja2.PackageLoader("ksched.report"),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    environment.filters["unbroken"] = _unbroken
+    return environment.get_template(name)

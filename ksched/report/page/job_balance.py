@@ -24,8 +24,9 @@ def job_counts(comparison: Comparison) -> Matrix:
     is_whole = all(math.isclose(value, round(value)) for values in counts.values() for value in values)
     # Enough decimals that one job in one seed does not round to zero.
     shown = Scale(1.0, 0 if is_whole else len(str(len(comparison.seeds) - 1)), "")
-    timed = any(run.pending_time_meaningful for run in comparison.results.finished)
-    heads = ["placed" if state == "still_running" and not timed else state.replace("_", " ") for state in counts]
+    heads = [
+        "placed" if state == "still_running" and not comparison.timed else state.replace("_", " ") for state in counts
+    ]
     rows = [
         (policy, [Cell(shown.plain(values[i])) for values in counts.values()])
         for i, policy in enumerate(comparison.policies)

@@ -11,9 +11,8 @@ from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.diagnosis import seed_variation
 from ksched.report.analysis.workload import is_synthetic
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, separating_column
+from ksched.report.page.headlines import Column, column_name, separating_column
 from ksched.report.page.numbers import capitalised, listed, scale
-from ksched.report.page.terms import name_of
 from ksched.report.views.series import empty_fragmentation
 
 MOST_NAMED = 3
@@ -108,7 +107,7 @@ def _wins(comparison: Comparison) -> list[str]:
         text = f"{policy} is {up} in {better} of {total} {comparison.replicate_name}s and {down} in {worse or 'none'}"
         less = any(comparison.shortfalls(policy, workload) for workload in comparison.replicate_kinds)
         clauses.append(f"{text}, but did less work" if less else text)
-    name = capitalised(name_of(column.metric, metric.label(column.part), column.part))
+    name = capitalised(column_name(comparison, column))
     return [f"{name} against {comparison.baseline}: {'; '.join(clauses)}."] if clauses else []
 
 

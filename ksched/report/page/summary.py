@@ -17,20 +17,20 @@ from ksched.report.page.headlines import (
     HEADLINES,
     Column,
     cell,
+    column_name,
     column_scale,
     headline_columns,
     mean_text,
+    rows_of,
     separating_column,
 )
 from ksched.report.page.job_balance import less_work_sentences
-from ksched.report.page.leaders import Leaders, leaders, ranks
+from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_row, whole_sentence
 from ksched.report.page.numbers import Scale, change, listed, row_scale
 from ksched.report.page.overview import MOST_NAMED, scope
 from ksched.report.page.significance import Significance, caveat, significance
 from ksched.report.page.terms import clause, name_of, row_name
-from ksched.report.page.unequal_rules import preemption_conflict
-from ksched.report.page.validity import cannot_separate
-from ksched.report.page.whole_replay import is_contradicted, overtakers, whole_row, whole_sentence
+from ksched.report.page.validity import cannot_separate, preemption_conflict
 
 Row = Mapping[str, Any]
 
@@ -84,8 +84,7 @@ def _whole_note(comparison: Comparison, row: Row) -> str:
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
     """Count one metric's verdicts over many workloads."""
-    rows = comparison.frame
-    selected = rows[(rows["policy"] == policy) & (rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    selected = rows_of(comparison.frame[comparison.frame["policy"] == policy], column)
     if not len(selected):
         return None
     records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
@@ -160,7 +159,7 @@ def _best_variants(comparison: Comparison) -> list[str]:
             if overtakers(comparison, workload, column, best[0], means):
                 sentences.append(f"The windows and the whole replay disagree on the best variant of {family}{place}.")
                 continue
-            name = name_of(column.metric, metric.label(column.part), column.part)
+            name = column_name(comparison, column)
             value = mean_text(comparison, best[0], workload, column)
             sentences.append(
                 f"The variants of {family} have equal {name}{place}."
@@ -186,7 +185,7 @@ def _answer(comparison: Comparison) -> str:
         return _finding_across(comparison, column)
     workload = comparison.workloads[0]
     ahead = leaders(comparison, workload, column)
-    name = name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)
+    name = column_name(comparison, column)
     if ahead is None:
         if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
             return "No winner: each policy left work undone that another did."
@@ -212,10 +211,7 @@ def _with_caveat(comparison: Comparison, row: Row) -> str:
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
-    baseline, name = (
-        comparison.baseline,
-        name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part),
-    )
+    baseline, name = comparison.baseline, column_name(comparison, column)
     wording = f"No policy does better than {baseline} in {name}"
     if ahead.excluded:
         wording += " without doing less work"
@@ -291,15 +287,11 @@ def _for_the_worse(row: Row) -> bool:
 
 
 def _finding_across(comparison: Comparison, column: Column) -> str:
-    rows = comparison.frame
-    subset = rows[(rows["metric"] == column.metric) & (rows["part"] == column.part)]
+    subset = rows_of(comparison.frame, column)
     wins = {p: int(((subset["policy"] == p) & (subset["verdict"] == "better")).sum()) for p in comparison.policies[1:]}
     excluded = [p for p in wins if wins[p] and _mostly_did_less(comparison, p)]
     wins = {policy: count for policy, count in wins.items() if policy not in excluded}
-    name, most = (
-        name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part),
-        max(wins.values(), default=0),
-    )
+    name, most = column_name(comparison, column), max(wins.values(), default=0)
     if not most and (excluded or not subset["comparable"].all()):
         wording = f"No overall winner in {name}, because the policies did unequal work."
     elif not most and len(subset) and subset["p_holm"][subset["verdict"] != "equal"].isna().all():

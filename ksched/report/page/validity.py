@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 import pandas as pd
 
 from ksched.report import statistics
 from ksched.report.analysis.batches import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.rules import KEY, Rules, preempt_differently
+from ksched.report.analysis.work import TOLERANCE, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, ordered
+from ksched.report.page.headlines import Column, ordered, rows_of
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
 from ksched.report.page.terms import row_name
-from ksched.report.page.unequal_rules import rule_warnings
 from ksched.report.statistics.heavy_tails import CALIBRATED_FROM
+
+_FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
@@ -109,7 +112,7 @@ def _lost(comparison: Comparison) -> list[str]:
 
 def _never_ran(comparison: Comparison) -> list[str]:
     """Warn about pods that were never scheduled although all could have been, with the reasons."""
-    if not any(run.pending_time_meaningful for run in comparison.results.finished):
+    if not comparison.timed:
         return []
     if not comparison.censoring["never_scheduled"].any():
         return []
@@ -212,16 +215,10 @@ def describe_seed_variation(comparison: Comparison) -> str:
 
 def describe_power(comparison: Comparison, workload: str, column: Column) -> list[str]:
     """Describe, per policy, the detectable difference and the seeds needed to detect one percent."""
-    messages = []
+    messages, pairs = [], rows_of(comparison.pairs, column)
     for policy in comparison.policies[1:]:
         row = comparison.row(policy, workload, column.metric, column.part)
-        pairs = comparison.pairs
-        selected = pairs[
-            (pairs["policy"] == policy)
-            & (pairs["workload"] == workload)
-            & (pairs["metric"] == column.metric)
-            & (pairs["part"] == column.part)
-        ]
+        selected = pairs[(pairs["policy"] == policy) & (pairs["workload"] == workload)]
         if row is None or not len(selected) or workload in comparison.continuous:
             continue
         tests = comparison.frame[
@@ -245,7 +242,7 @@ def describe_power(comparison: Comparison, workload: str, column: Column) -> lis
 def horizon(comparison: Comparison) -> str:
     """Describe when runs end and how that censors times."""
     rows = comparison.censoring
-    if not any(run.pending_time_meaningful for run in comparison.results.finished):
+    if not comparison.timed:
         return "No pod ends in this replay, so there are no times; means weight all arrivals equally."
     shown = scale("s", rows["horizon_s"].max())
     shortest, longest = float(rows["horizon_s"].min()), float(rows["horizon_s"].max())
@@ -298,3 +295,43 @@ def different_pods(comparison: Comparison) -> list[str]:
                     f"only under {comparison.baseline}."
                 )
     return messages
+
+
+def preemption_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
+    """Say which policies preempted under different rules on these workloads (default: any); empty if none did."""
+    for workload in workloads or comparison.workloads:
+        rules = _rules(comparison, workload)
+        fates: dict[str, list[str]] = {}
+        for policy, own in rules.items():
+            if any(preempt_differently(own, other) for other in rules.values()):
+                fates.setdefault(_FATES[tuple(sorted(own.victims))], []).append(policy)
+        if fates:
+            return "preempted jobs " + ", but ".join(f"{fate} under {listed(names)}" for fate, names in fates.items())
+    return ""
+
+
+def rule_warnings(comparison: Comparison) -> list[str]:
+    """Warn of every rule that was not the same for all policies."""
+    found = []
+    if conflict := preemption_conflict(comparison):
+        found.append(f"The rules differ: {conflict}. Set `{KEY}: resume` or `{KEY}: restart` in the experiment.")
+    for workload in comparison.workloads:
+        splits = {policy: rules.splits_gpu_shares for policy, rules in _rules(comparison, workload).items()}
+        if {True, False} <= set(splits.values()):
+            names = listed([policy for policy in splits if splits[policy]])
+            found.append(f"Only under {names} can a pod's GPU share span several devices: enable GpuShare there too.")
+        served = {
+            policy: sum(run.never_ran for run in work.values()) / len(work)
+            for policy in comparison.policies
+            if (work := comparison.work.get((policy, workload)))
+        }
+        if behind := [policy for policy in served if served[policy] < max(served.values()) - TOLERANCE]:
+            found.append(
+                f"Jobs that never ran in the trace got less capacity under {listed(behind)}, which left more for the "
+                "others. They do not count as work; the table never_ran lists them."
+            )
+    return list(dict.fromkeys(found))
+
+
+def _rules(comparison: Comparison, workload: str) -> dict[str, Rules]:
+    return {policy: rules_by_seed(comparison.work.get((policy, workload), {})) for policy in comparison.policies}

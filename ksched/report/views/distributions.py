@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.job_classes import Floats
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.outcomes import job_seconds, pending_seconds
 from ksched.report.views.series import points, runs_of
@@ -16,8 +16,6 @@ from ksched.report.views.series import points, runs_of
 SHORTEST_S = 0.001
 """The lower limit of the logarithmic time axis; shorter times, including zero, are clamped to it."""
 COLUMNS = ["policy", "seconds", "share", "lo", "hi"]
-
-Floats = npt.NDArray[np.float64]
 
 
 def waiting(comparison: Comparison, workload: str) -> pd.DataFrame:

@@ -11,6 +11,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.job_classes import Floats
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 from ksched.report.views.series import runs_of
@@ -20,8 +21,6 @@ MOST_BINS = 40
 FEWEST_CELLS = 200
 CELL_BUDGET = 24_000
 """Cells of all heat maps of one report; more maps get coarser, so that the page stays small."""
-
-Floats = npt.NDArray[np.float64]
 
 
 @dataclass(frozen=True)

@@ -151,9 +151,10 @@ def gain_by_load(comparison: Comparison, curves: Mapping[str, pd.DataFrame]) -> 
     demand, in percentage points, mean, lowest and highest over workloads. ``curves``: workload -> its :func:`progress`;
     empty unless every workload is replayed without time."""
     columns = ["policy", "resource", "x", "gain", "lo", "hi"]
-    timed = any(run.pending_time_meaningful for run in comparison.results.finished)
     found = []
-    for resource in [] if timed else dict.fromkeys(r for frame in curves.values() for r in frame["resource"]):
+    for resource in (
+        [] if comparison.timed else dict.fromkeys(r for frame in curves.values() for r in frame["resource"])
+    ):
         part = {w: frame[frame["resource"] == resource] for w, frame in curves.items()}
         ends = [float(frame["x"].max()) for frame in part.values() if len(frame)]
         grid = np.linspace(0, min(ends), MOST_POINTS // 2 + 1)[1:]

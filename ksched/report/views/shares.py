@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
-from ksched.report.data.job_classes import Rows, end_seconds, positions, seconds
+from ksched.report.data.job_classes import Floats, Rows, end_seconds, positions, seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import RunTables, once_a_run
 
-Floats = npt.NDArray[np.float64]
 LARGEST = 8
 """Number of users, tenants or queues shown individually; the rest are merged."""
 OTHERS = "all others"
@@ -36,15 +32,6 @@ def owner_codes(run: RunTables, by: str) -> tuple[list[str], Rows]:
     if len(groups) > LARGEST + 1:
         groups[LARGEST:] = [OTHERS]
     return groups, np.append(np.argsort(order).clip(max=LARGEST), -1)[np.append(codes, -1)]
-
-
-def owners(run: RunTables, by: str) -> pd.Series[Any]:
-    """Map each workload with a known owner to its group from :func:`owner_codes`."""
-    submitters = run.optional("submitters")
-    if submitters is None:
-        return pd.Series(dtype="category")
-    groups, codes = owner_codes(run, by)
-    return pd.Series(pd.Categorical.from_codes(codes[:-1], pd.Index(groups)), index=submitters["workload"]).dropna()
 
 
 def shares_over_time(run: RunTables, by: str, *, points: int = 100, until_s: float | None = None) -> pd.DataFrame:

@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
-from ksched.report.data.results import SEED_AXIS
+from ksched.report.data.results import SEED_AXIS, is_number
 from ksched.report.page.headlines import Column
 
 COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "less_work"]
@@ -19,15 +19,8 @@ def swept_axes(comparison: Comparison) -> list[str]:
     """Return the axes other than the seed that have several values, all of them numbers."""
     axes = comparison.results.axes
     return [
-        name for name, values in axes.items() if name != SEED_AXIS and len(values) > 1 and all(map(_number, values))
+        name for name, values in axes.items() if name != SEED_AXIS and len(values) > 1 and all(map(is_number, values))
     ]
-
-
-def _number(text: str) -> bool:
-    try:
-        return math.isfinite(float(text))
-    except ValueError:
-        return False
 
 
 def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.DataFrame:

@@ -76,7 +76,7 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
 def _circle(trace: Trace, edges: csr_array, first: int) -> str:
     """Describe the shortest dependency cycle through a workload."""
     reached, predecessors = breadth_first_order(edges, first)
-    way = [first, next(workload for workload in reached if edges[workload, first])]
+    way = [first, next(int(workload) for workload in reached if edges[workload, first])]
     while way[-1] != first:
         way.append(predecessors[way[-1]])
     names = [_workload(trace, workload) for workload in reversed(way)]

@@ -133,7 +133,7 @@ def cell_trace(
 def scaled(rows: pd.DataFrame) -> pd.DataFrame:
     """Convert the shares in the columns ``cpu...`` and ``memory...`` to cores and bytes."""
     sizes = {"cpu": CORES, "memory": MEMORY}
-    return rows.assign(**{name: rows[name] * size for part, size in sizes.items() for name in rows.filter(like=part)})
+    return rows.assign(**{c: rows[c] * size for part, size in sizes.items() for c in rows.columns if part in c})
 
 
 def lifetimes(events: pd.DataFrame, changes: Counter[str]) -> pd.DataFrame:

@@ -56,7 +56,7 @@ def _has(path: Path, columns: Sequence[str]) -> bool:
     return {column_key(name) for name in columns} <= {column_key(name) for name in header.split(",")}
 
 
-def job_columns(rows: Rows, **columns: str) -> pd.DataFrame:
+def job_columns(rows: Rows, /, **columns: str) -> pd.DataFrame:
     """Read columns under ksched's names."""
     return pd.DataFrame(
         {name: rows.text(key).to_pandas() if name in _TEXTS else rows.numbers(key) for name, key in columns.items()}

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pandas as pd
 
 from ksched.report.analysis.collection import Collected
-from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _frame
+from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _estimates, _frame
 from ksched.report.analysis.work import Work
 from ksched.report.metrics.registry import all_metrics
 
@@ -46,10 +46,12 @@ def invented(
     run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="")
     nothing = pd.DataFrame(columns=["policy"])
     done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
+    estimates = _estimates(None, known, frame, Collected())
     return Comparison(
         results=SimpleNamespace(experiment={}, finished=[run], failed=(), planned=1, stopped="", question=question),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
-        frame=_frame(known, frame, Collected(work=done), set(tested), policies[0]), pairs=frame, per_run=per_run,
+        frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,
+        per_run=per_run,
         overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done,
     )  # fmt: skip

@@ -12,7 +12,7 @@ from ksched.report import all_metrics
 from ksched.report.analysis import collection
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.metrics.fairness import jain
-from ksched.report.views.shares import OTHERS, owners, shares_over_time
+from ksched.report.views.shares import OTHERS, owner_codes, shares_over_time
 
 from .fabricated import small_run
 
@@ -103,7 +103,8 @@ def test_the_users_with_most_jobs_are_told_apart_and_the_others_are_one():
     users = {f"{user}-{job}": f"u{user:02d}" for user in range(12) for job in range(12 - user)}
     run = run_of(*((workload, 0, 1, 10, 1) for workload in users), submitters=users)
     assert list(value("waiting_by_user_mean", run)) == [*(f"u{user:02d}" for user in range(8)), OTHERS]
-    assert (owners(run, "user") == OTHERS).sum() == 4 + 3 + 2 + 1
+    groups, codes = owner_codes(run, "user")
+    assert (codes == groups.index(OTHERS)).sum() == 4 + 3 + 2 + 1
 
 
 def test_a_share_is_of_the_resource_of_which_a_user_has_most():

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from ksched.report.export.latex_text import UNICODE_MACRO, escape
+from ksched.report.export.latex import UNICODE_MACRO, escape
 
 
 @pytest.mark.parametrize(

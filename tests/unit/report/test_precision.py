@@ -12,7 +12,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.report import Comparison, all_metrics, open_results
 from ksched.report import statistics as s
-from ksched.report.analysis.comparison import metric_pairs
+from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.page import validity
 
@@ -69,7 +69,7 @@ def test_a_wrong_target_is_one_message(text: str, message: str) -> None:
 def widths(directory: Path, count: int) -> dict[str, float]:
     """Policy -> width of the t interval of its difference in scheduled pods over the first seeds."""
     results = open_results(directory).of_seeds(SEEDS[:count])
-    pairs = metric_pairs(results, {"scheduled_pods": all_metrics()["scheduled_pods"]})
+    pairs, _ = pairs_and_estimates(results, {"scheduled_pods": all_metrics()["scheduled_pods"]})
     bounds = {str(p): s.t_interval(g["diff"].to_numpy()) for p, g in pairs.groupby("policy")}
     return {policy: high - low for policy, (low, high) in bounds.items()}
 

@@ -1,0 +1,22 @@
+"""Atomic writing of single files."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from ksched.errors import InputError
+
+
+@contextmanager
+def replacing(path: Path, problem: str) -> Iterator[Path]:
+    """Yield a temporary path that replaces ``path`` if the block succeeds. Report an OSError as ``problem``."""
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
+    try:
+        yield temporary
+        temporary.replace(path)
+    except OSError as error:
+        raise InputError(f"{problem}: {error.strerror or error}", where=str(path)) from error
+    finally:
+        with suppress(OSError):
+            temporary.unlink()
