@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.apps.rollout import resolve
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
-from ksched.objects.apis.apps import DaemonSet
+from ksched.objects.apis.apps import TEMPLATE_GENERATION, DaemonSet
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Affinity, NodeAffinity, Pod, PodSpec, Toleration
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
@@ -21,7 +21,6 @@ from ksched.objects.machinery.selectors import (
 )
 
 _GENERATION_LABEL = "pod-template-generation"
-_GENERATION = "deprecated.daemonset.template.generation"
 
 
 def _tolerated(name: str, effect: str) -> Toleration:
@@ -107,7 +106,7 @@ def is_updated(daemon_set: DaemonSet, pod: Pod, digest: str) -> bool:
 
 def _generation(daemon_set: DaemonSet) -> str | None:
     """Parse the template generation annotation; return None if it is not a number."""
-    text = daemon_set.metadata.annotations.get(_GENERATION, "")
+    text = daemon_set.metadata.annotations.get(TEMPLATE_GENERATION, "")
     return text if text.isdecimal() else None
 
 

@@ -15,12 +15,12 @@ from ksched.cluster.controllers.apps.daemon_pods import (
     target,
 )
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, Revisions, data_of, template_hash
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Owned, Written
 from ksched.cluster.controllers.common.pods import available_in, is_finished, ready_since
 from ksched.cluster.controllers.common.status import same_status
-from ksched.cluster.controllers.common.workqueue import Backoff, Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Backoff, Steps, call
 from ksched.objects.apis.apps import ControllerRevision, DaemonSet, DaemonSetStatus
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -28,20 +28,17 @@ from ksched.objects.machinery.meta import LabelSelector
 from ksched.objects.wellknown import SUCCEEDED
 from ksched.sim.kernel import MINUTE, SECOND
 
-_COMPONENT = "daemonset-controller"
 
-
-class DaemonSetController:
+class DaemonSetController(Controller):
     """Keys are ``namespace/name`` of DaemonSets."""
 
+    COMPONENT = "daemonset-controller"
+
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._clock = context.clock
-        self._events = context.events
+        super().__init__(context)
         self._burst = context.config.burst_replicas
         self._sets = context.informer(DaemonSet)
         self._nodes = context.informer(Node)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._written = Written(context, (Pod, DaemonSet))
         self._pods = Owned(context, Pod, DaemonSet, self.queue.add, self._written)
         self._revisions = Revisions(context, DaemonSet, self.queue.add)
@@ -50,9 +47,6 @@ class DaemonSetController:
         self._nodes.add_handler(self._node_changed, self._node_updated)
 
     # -- events -----------------------------------------------------------------------------------------------
-
-    def _enqueue(self, daemon_set: DaemonSet) -> None:
-        self.queue.add(daemon_set.key)
 
     def _set_deleted(self, daemon_set: DaemonSet) -> None:
         self._pods.forget(daemon_set.key)
@@ -144,7 +138,7 @@ class DaemonSetController:
         """Return whether a finished pod's deletion back-off has expired."""
         found = f"daemon pod {pod.namespace}/{pod.name} on node {node}, will try to"
         if pod.status.phase == SUCCEEDED:
-            self._events.record(_COMPONENT, daemon_set, "SucceededDaemonPod", f"Found succeeded {found} delete it")
+            self._record(daemon_set, "SucceededDaemonPod", f"Found succeeded {found} delete it")
             return True
         key = (daemon_set.metadata.uid, daemon_set.status.observed_generation, node)
         wait = self._failures.wait(key)
@@ -152,7 +146,7 @@ class DaemonSetController:
             self.queue.add_after(daemon_set.key, wait)
             return False
         self._failures.fail(key)
-        self._events.record(_COMPONENT, daemon_set, "FailedDaemonPod", f"Found failed {found} kill it", WARNING)
+        self._record(daemon_set, "FailedDaemonPod", f"Found failed {found} kill it", WARNING)
         return True
 
     def _surplus(self, daemon_set: DaemonSet, running: Sequence[Pod], digest: str) -> list[Pod]:

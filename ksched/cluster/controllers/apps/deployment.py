@@ -8,19 +8,18 @@ from ksched.cluster.apiserver.errors import ApiError, modified
 from ksched.cluster.controllers.apps import deployment_status as statuses
 from ksched.cluster.controllers.apps import rollout
 from ksched.cluster.controllers.apps.revisions import template_hash
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Owned
 from ksched.cluster.controllers.common.pods import controller_reference, is_finished
 from ksched.cluster.controllers.common.status import same_status
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
 from ksched.objects.apis.apps import Deployment, DeploymentStatus, ReplicaSet, ReplicaSetSpec
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition, LabelSelector, ObjectMeta, condition_of
 from ksched.objects.wellknown import REVISION_ANNOTATION, TEMPLATE_HASH_LABEL
 from ksched.sim.kernel import SECOND
 
-_COMPONENT = "deployment-controller"
 _LONGEST_NAME = 253
 
 
@@ -55,25 +54,21 @@ class _Sync:
         return self.deployment is not before
 
 
-class DeploymentController:
+class DeploymentController(Controller):
     """Keys are ``namespace/name`` of Deployments."""
 
+    COMPONENT = "deployment-controller"
+
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._clock = context.clock
-        self._events = context.events
+        super().__init__(context)
         self._deployments = context.informer(Deployment)
         self._replica_sets = context.informer(ReplicaSet)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._sets = Owned(context, ReplicaSet, Deployment, self.queue.add)
         self._pods = context.dependents(Pod)
         self._deployments.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._enqueue)
         context.informer(Pod).add_handler(on_delete=self._pod_deleted)
 
     # -- events -----------------------------------------------------------------------------------------------
-
-    def _enqueue(self, deployment: Deployment) -> None:
-        self.queue.add(deployment.key)
 
     def _pod_deleted(self, pod: Pod) -> None:
         # Only Recreate watches individual pods: it waits for the last old one to be gone.
@@ -127,7 +122,7 @@ class DeploymentController:
             (statuses.RESUMED, "Deployment is resumed") if was_paused else (statuses.PAUSED, "Deployment is paused")
         )
         sync.note(statuses.condition(self._clock, statuses.PROGRESSING, "Unknown", *details))
-        yield from self._update_status(sync)
+        yield from checked(self._client.update_status, sync.deployment)
 
     def _roll(self, sync: _Sync) -> Any:
         """Advance a rolling update: scale up the newest set, or else scale down the old ones."""
@@ -231,7 +226,7 @@ class DeploymentController:
                 metadata=newest.metadata.replaced(annotations=annotations),
                 spec=newest.spec.replaced(min_ready_seconds=min_ready),
             )
-            sync.newest = yield from self._updated(wanted)
+            sync.newest = yield from checked(self._client.update, wanted)
             return sync.newest
         sync.newest = newest
         found = None
@@ -239,7 +234,7 @@ class DeploymentController:
             message = f'Found new replica set "{newest.name}"'
             found = statuses.condition(self._clock, statuses.PROGRESSING, "True", "FoundNewReplicaSet", message)
         if sync.note(found, known.get(REVISION_ANNOTATION, "")):
-            yield from self._update_status(sync)
+            yield from checked(self._client.update_status, sync.deployment)
         return None
 
     def _make_newest(self, sync: _Sync) -> Any:
@@ -262,7 +257,7 @@ class DeploymentController:
         if known is not None and statuses.has_deadline(sync.deployment):
             progressing = statuses.condition(self._clock, statuses.PROGRESSING, "True", "NewReplicaSetCreated", known)
         if sync.note(progressing, wanted.metadata.annotations[REVISION_ANNOTATION]):
-            yield from self._update_status(sync)
+            yield from checked(self._client.update_status, sync.deployment)
 
     def _resolve_collision(self, sync: _Sync, wanted: ReplicaSet, error: ApiError) -> Any:
         """Return the existing set of this name if it matches; otherwise retry with another name."""
@@ -285,11 +280,11 @@ class DeploymentController:
         if size != before:
             way = "up" if size > before else "down"
             message = f"Scaled {way} replica set {replica_set.name} from {before} to {size}"
-            self._events.record(_COMPONENT, deployment, "ScalingReplicaSet", message)
+            self._record(deployment, "ScalingReplicaSet", message)
 
     def _report_failure(self, sync: _Sync, wanted: ReplicaSet, error: ApiError) -> Any:
         message = f'Failed to create new replica set "{wanted.name}": {error.message}'
-        self._events.record(_COMPONENT, sync.deployment, "ReplicaSetCreateError", message, WARNING)
+        self._record(sync.deployment, "ReplicaSetCreateError", message, WARNING)
         if statuses.has_deadline(sync.deployment):
             sync.note(statuses.condition(self._clock, statuses.PROGRESSING, "False", "ReplicaSetCreateError", message))
             yield call(self._client.update_status, sync.deployment)
@@ -303,15 +298,9 @@ class DeploymentController:
             metadata=replica_set.metadata.replaced(annotations=annotations),
             spec=replica_set.spec.replaced(replicas=size),
         )
-        resized = yield from self._updated(wanted)
+        resized = yield from checked(self._client.update, wanted)
         self._report_size(deployment, resized, replica_set.spec.replicas or 0)
         return resized
-
-    def _updated(self, replica_set: ReplicaSet) -> Any:
-        written, error = yield call(self._client.update, replica_set)
-        if error is not None:
-            raise error
-        return written
 
     def _clean_up(self, sync: _Sync) -> Any:
         """Delete the oldest empty ReplicaSets beyond the history limit."""
@@ -326,9 +315,7 @@ class DeploymentController:
                 or (meta.generation or 0) > (status.observed_generation or 0)
             ):
                 continue
-            _, error = yield call(self._client.delete, ReplicaSet, replica_set.namespace, replica_set.name)
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.delete, ReplicaSet, replica_set.namespace, replica_set.name)
 
     # -- status -----------------------------------------------------------------------------------------------
 
@@ -354,12 +341,7 @@ class DeploymentController:
     def _write_status(self, sync: _Sync, status: DeploymentStatus) -> Any:
         if not same_status(status, sync.deployment.status):
             sync.deployment = sync.deployment.replaced(status=status)
-            yield from self._update_status(sync)
-
-    def _update_status(self, sync: _Sync) -> Any:
-        _, error = yield call(self._client.update_status, sync.deployment)
-        if error is not None:
-            raise error
+            yield from checked(self._client.update_status, sync.deployment)
 
 
 def _is_scaled(sync: _Sync) -> bool:

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.registry import Resource
 from ksched.cluster.controllers.apps.scaling import History, Tolerance, UsageSource, replicas_for, usage_of
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import is_active, ready_since
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, if_found
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, HorizontalPodAutoscalerStatus, MetricSpec
 from ksched.objects.core.pod import Pod
@@ -27,7 +27,6 @@ from ksched.objects.unmodelled import group_of
 from ksched.objects.wellknown import PENDING
 from ksched.sim.kernel import MINUTE, SECOND
 
-COMPONENT = "horizontal-pod-autoscaler"
 PERIOD = 15 * SECOND
 """Sync period, and delay of the first sync."""
 _CPU_INITIALIZATION = 5 * MINUTE
@@ -63,20 +62,18 @@ class NoMetricError(Exception):
     """An unavailable metric; the arguments are the condition's reason and message."""
 
 
-class HorizontalPodAutoscalerController:
+class HorizontalPodAutoscalerController(Controller):
     """Keys are (namespace, name) of autoscalers."""
 
+    COMPONENT = "horizontal-pod-autoscaler"
+
     def __init__(self, context: Context, usage: UsageSource) -> None:
+        super().__init__(context)
         self._usage = usage
-        self._context = context
-        self._kernel = context.kernel
-        self._clock = context.clock
-        self._client = context.client
         self._autoscalers = context.informer(HorizontalPodAutoscaler)
         self._histories: dict[Key, History] = {}
         self._selectors: dict[Key, LabelSelectorMatcher] = {}
         """The selector of each autoscaler's target at its last sync."""
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._autoscalers.add_handler(self._changed, lambda old, new: self._changed(new), self._deleted)
 
     def _deleted(self, autoscaler: HorizontalPodAutoscaler) -> None:
@@ -93,9 +90,7 @@ class HorizontalPodAutoscalerController:
             return
         status, is_settled = yield from self._scale(autoscaler)
         if status != autoscaler.status:
-            _, error = yield call(self._client.update_status, autoscaler.replaced(status=status))
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.update_status, autoscaler.replaced(status=status))
         elif is_settled:
             # A background timer, so that a stable autoscaler does not keep the simulation running.
             self._kernel.call_background(self._kernel.now + PERIOD, self.queue.add, key, priority=PERIODIC)
@@ -230,9 +225,6 @@ class HorizontalPodAutoscalerController:
         started = self._clock.parse(pod.status.start_time)
         was_ready = self._clock.parse(ready.last_transition_time) >= started + _INITIAL_READINESS
         return was_ready and self._kernel.now >= started + _CPU_INITIALIZATION
-
-    def _record(self, autoscaler: HorizontalPodAutoscaler, reason: str, message: str, kind: str = "Normal") -> None:
-        self._context.events.record(COMPONENT, autoscaler, reason, message, kind)
 
 
 class _Status:

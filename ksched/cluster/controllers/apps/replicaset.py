@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.owned import Owned
 from ksched.cluster.controllers.common.pods import (
     available_in,
@@ -17,7 +17,7 @@ from ksched.cluster.controllers.common.pods import (
     ready_since,
 )
 from ksched.cluster.controllers.common.status import same_status, without
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked
 from ksched.objects.apis.apps import ReplicaSet, ReplicationController
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition, KubeObject, condition_of
@@ -26,7 +26,7 @@ from ksched.objects.machinery.selectors import LabelSelectorMatcher
 REPLICA_FAILURE = "ReplicaFailure"
 
 
-class ReplicaSetController:
+class ReplicaSetController(Controller):
     """Keys are ``namespace/name`` of ReplicaSets, or of objects of another ``MODEL`` with the same fields."""
 
     MODEL: ClassVar[type[KubeObject]] = ReplicaSet
@@ -34,17 +34,12 @@ class ReplicaSetController:
     """Whether the status counts terminating pods."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._clock = context.clock
+        super().__init__(context)
         self._burst = context.config.burst_replicas
         self._sets = context.informer(self.MODEL)
         self._siblings = context.dependents(self.MODEL)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods = Owned(context, Pod, self.MODEL, self.queue.add)
         self._sets.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._set_deleted)
-
-    def _enqueue(self, replica_set: Any) -> None:
-        self.queue.add(replica_set.key)
 
     def _set_deleted(self, replica_set: Any) -> None:
         self._pods.forget(replica_set.key)
@@ -105,12 +100,8 @@ class ReplicaSetController:
         _, error = yield call(self._client.update_status, replica_set.replaced(status=status))
         if error is None or error.is_not_found:
             return
-        newest, missing = yield call(self._client.get, self.MODEL, replica_set.namespace, replica_set.name)
-        if missing is not None:
-            raise missing
-        _, error = yield call(self._client.update_status, newest.replaced(status=status))
-        if error is not None:
-            raise error
+        newest = yield from checked(self._client.get, self.MODEL, replica_set.namespace, replica_set.name)
+        yield from checked(self._client.update_status, newest.replaced(status=status))
 
     def _status(self, replica_set: Any, pods: list[Pod], terminating: int | None, failure: ApiError | None) -> Any:
         labels = LabelSelectorMatcher(replica_set.spec.template.metadata.labels)

@@ -17,7 +17,7 @@ from ksched.cluster.apiserver.names import ALPHABET
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.owned import Owned
 from ksched.cluster.controllers.common.pods import controller_reference
-from ksched.cluster.controllers.common.workqueue import call
+from ksched.cluster.controllers.common.workqueue import call, checked, if_found
 from ksched.objects.apis.apps import ControllerRevision
 from ksched.objects.core.pod import PodTemplateSpec
 from ksched.objects.machinery.base import IdentityCache
@@ -241,14 +241,9 @@ class Revisions:
         """Renumber a revision whose template is current again."""
         if revision.revision == number:
             return revision
-        changed, error = yield call(self._client.update, revision.replaced(revision=number))
-        if error is not None:
-            raise error
-        return changed
+        return (yield from checked(self._client.update, revision.replaced(revision=number)))
 
     def delete(self, revisions: Sequence[ControllerRevision]) -> Any:
         """Delete these one after the other."""
         for revision in revisions:
-            _, error = yield call(self._client.delete, ControllerRevision, revision.namespace, revision.name)
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.delete, ControllerRevision, revision.namespace, revision.name)

@@ -12,7 +12,7 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Written
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
-from ksched.cluster.controllers.common.workqueue import call
+from ksched.cluster.controllers.common.workqueue import call, checked
 from ksched.objects.apis.apps import ClaimRetentionPolicy, StatefulSet
 from ksched.objects.core.pod import Pod, PodTemplateSpec
 from ksched.objects.core.storage import PersistentVolumeClaim
@@ -145,9 +145,7 @@ class Claims:
                 continue
             references = _owners(claim, stateful_set, pod)
             wanted = claim.replaced(metadata=claim.metadata.replaced(owner_references=references))
-            updated, error = yield call(self._client.update, wanted)
-            if error is not None:
-                raise error
+            updated = yield from checked(self._client.update, wanted)
             self._written.note(stateful_set.key, updated)
 
     def _of(self, stateful_set: StatefulSet, pod: Pod) -> Iterator[PersistentVolumeClaim]:

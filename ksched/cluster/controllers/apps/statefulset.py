@@ -18,12 +18,12 @@ from ksched.cluster.controllers.apps.stateful_pods import (
     ordinals,
     revision,
 )
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Owned, Written
 from ksched.cluster.controllers.common.pods import available_in, is_finished, ready_since
 from ksched.cluster.controllers.common.status import same_status
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, in_batches, part, pause
+from ksched.cluster.controllers.common.workqueue import Steps, call, in_batches, part, pause
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet, StatefulSetStatus
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
@@ -59,24 +59,19 @@ class _Sync:
         return self.set.spec.pod_management_policy == _PARALLEL
 
 
-class StatefulSetController:
+class StatefulSetController(Controller):
     """Keys are ``namespace/name`` of StatefulSets."""
 
+    COMPONENT = COMPONENT
+
     def __init__(self, context: Context) -> None:
-        self._kernel = context.kernel
-        self._client = context.client
-        self._clock = context.clock
-        self._events = context.events
+        super().__init__(context)
         self._sets = context.informer(StatefulSet)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods = Owned(context, Pod, StatefulSet, self.queue.add)
         self._revisions = Revisions(context, StatefulSet)
         self._written = Written(context, (Pod, PersistentVolumeClaim, StatefulSet))
         self._claims = Claims(context, self._written)
         self._sets.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._enqueue)
-
-    def _enqueue(self, stateful_set: StatefulSet) -> None:
-        self.queue.add(stateful_set.key)
 
     # -- sync -------------------------------------------------------------------------------------------------
 
@@ -282,9 +277,9 @@ class StatefulSetController:
     def _report(self, verb: str, owner: StatefulSet, pod: Pod, error: ApiError | None) -> None:
         action = f"{verb} Pod {pod.name} in StatefulSet {owner.name}"
         if error is None:
-            self._events.record(COMPONENT, owner, f"Successful{verb}", f"{action} successful")
+            self._record(owner, f"Successful{verb}", f"{action} successful")
         else:
-            self._events.record(COMPONENT, owner, f"Failed{verb}", f"{action} failed error: {error.message}", WARNING)
+            self._record(owner, f"Failed{verb}", f"{action} failed error: {error.message}", WARNING)
 
     def _available_in(self, owner: StatefulSet, pod: Pod) -> int | None:
         return available_in(pod, owner.spec.min_ready_seconds or 0, self._clock)

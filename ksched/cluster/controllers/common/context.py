@@ -7,15 +7,15 @@ from typing import Any
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
-from ksched.cluster.controllers.common.events import Recorder
+from ksched.cluster.controllers.common.events import NORMAL, Recorder
 from ksched.cluster.controllers.common.pods import Dependents
-from ksched.cluster.controllers.common.workqueue import call
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, checked
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.kinds import DECLARED
 from ksched.objects.machinery.kind import Kind
-from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.meta import KubeObject, ObjectReference
 from ksched.sim.kernel import Kernel
 
 
@@ -62,7 +62,28 @@ class Context:
 
     def pods_on(self, node: str) -> Any:
         """List the pods bound to a node, as a sync step."""
-        found, error = yield call(self.client.list, Pod, field_selector=f"spec.nodeName={node}", cached=True)
-        if error is not None:
-            raise error
+        found = yield from checked(self.client.list, Pod, field_selector=f"spec.nodeName={node}", cached=True)
         return found.items
+
+
+class Controller:
+    """Syncs the keys in ``queue`` and records events as ``COMPONENT``."""
+
+    COMPONENT = ""
+
+    def __init__(self, context: Context, workers: int | None = None) -> None:
+        self._context = context
+        self._kernel = context.kernel
+        self._clock = context.clock
+        self._client = context.client
+        self.queue = WorkQueue(context.kernel, self.sync, context.config, workers)
+
+    def sync(self, key: Any, /) -> Steps:
+        """Bring the object of ``key`` to its desired state."""
+        raise NotImplementedError
+
+    def _enqueue(self, obj: Any, /) -> None:
+        self.queue.add(obj.key)
+
+    def _record(self, about: KubeObject | ObjectReference, reason: str, message: str, kind: str = NORMAL) -> None:
+        self._context.events.record(self.COMPONENT, about, reason, message, kind)

@@ -32,6 +32,22 @@ def call(method: Callable[..., object], *args: Any, **options: Any) -> Call:
     return lambda then: method(*args, then=then, **options)
 
 
+def checked(method: Callable[..., object], *args: Any, **options: Any) -> Generator[Call, Any, Any]:
+    """Make a client call and return its result. An error fails the sync."""
+    result, error = yield call(method, *args, **options)
+    if error is not None:
+        raise error
+    return result
+
+
+def if_found(method: Callable[..., object], *args: Any, **options: Any) -> Generator[Call, Any, Any]:
+    """Like ``checked``, but return None if the object is not found."""
+    result, error = yield call(method, *args, **options)
+    if error is not None and not error.is_not_found:
+        raise error
+    return result
+
+
 def part(steps: Steps) -> Call:
     """Wrap ``steps`` as a call for concurrent use. Its response is (None, error)."""
     return lambda then: run(steps, lambda error: then(None, error if isinstance(error, ApiError) else None))
@@ -119,10 +135,6 @@ class RateLimiter:
         self._next_free = max(self._next_free, now - self._burst * self._token_every) + self._token_every
         return max(own, self._next_free - now)
 
-    def failures(self, key: Key) -> int:
-        """Return how often ``key`` has failed since it was last forgotten."""
-        return self._failures.get(key, 0)
-
     def forget(self, key: Key) -> None:
         """Reset the failure count of ``key``."""
         self._failures.pop(key, None)
@@ -169,10 +181,6 @@ class WorkQueue:
     def add_rate_limited(self, key: Key) -> None:
         """Sync ``key`` again after a failure, later each time."""
         self.add_after(key, self._limiter.delay(key))
-
-    def forget(self, key: Key) -> None:
-        """Reset ``key``'s back-off."""
-        self._limiter.forget(key)
 
     def _due(self, key: Key) -> None:
         del self._delayed[key]

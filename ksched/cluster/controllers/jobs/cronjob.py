@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import NORMAL, WARNING, reference_to
 from ksched.cluster.controllers.common.pods import controller_reference, referred
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
 from ksched.cluster.controllers.jobs.tracking import COMPLETE, JOB_FAILED, finished_condition
 from ksched.common.times import format_timestamp, parse_go_duration
 from ksched.objects.apis.batch import CronJob, Job
@@ -21,14 +21,6 @@ from ksched.sim.kernel import MILLISECOND
 
 _EVERY = "@every "
 _YEARS = 5
-
-
-class Timetable(Protocol):
-    """A cron schedule."""
-
-    def after(self, moment: datetime) -> datetime:
-        """Return the first time after ``moment``. Raise ValueError if there is none."""
-        ...
 
 
 def parse_timetable(text: str, zone: str | None = None) -> Timetable:
@@ -99,6 +91,9 @@ class _Calendar(NamedTuple):
         return any(fits) if self.schedule.either else all(fits)
 
 
+Timetable = _Interval | _Calendar
+"""A cron schedule. ``after(moment)`` returns the first time after ``moment``, or raises ValueError."""
+
 SCHEDULED_FOR = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 _LATE = 100 * MILLISECOND
 """Requeue delay past the scheduled time, upstream's allowance for clock skew."""
@@ -127,24 +122,20 @@ class _Sync:
         self.set(active=tuple(job for job in self.active if job.uid != uid))
 
 
-class CronJobController:
+class CronJobController(Controller):
     """Keys are ``namespace/name`` of CronJobs."""
 
+    COMPONENT = "cronjob-controller"
+
     def __init__(self, context: Context) -> None:
-        self._kernel = context.kernel
-        self._client = context.client
-        self._events = context.events
+        super().__init__(context)
         self._start = datetime.fromisoformat(context.clock.format(0))
         self._cron_jobs = context.informer(CronJob)
         self._jobs = context.dependents(Job)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._cron_jobs.add_handler(self._enqueue, self._updated, self._enqueue)
         context.informer(Job).add_handler(self._job_changed, self._job_updated, self._job_changed)
 
     # -- events -----------------------------------------------------------------------------------------------
-
-    def _enqueue(self, cron_job: CronJob) -> None:
-        self.queue.add(cron_job.key)
 
     def _updated(self, old: CronJob, new: CronJob) -> None:
         """Requeue the CronJob; after a schedule change, for its next scheduled time."""
@@ -215,7 +206,7 @@ class CronJobController:
         return error
 
     def _report(self, sync: _Sync, reason: str, message: str, kind: str = NORMAL) -> None:
-        self._events.record("cronjob-controller", sync.cron_job, reason, message, kind)
+        self._record(sync.cron_job, reason, message, kind)
 
     def _note_jobs(self, sync: _Sync, jobs: Sequence[Job]) -> Any:
         """Bring the list of active Jobs, and when the last one succeeded, up to date."""
@@ -235,18 +226,14 @@ class CronJobController:
         existing = {job.metadata.uid for job in jobs}
         for known in sync.active:
             if known.uid not in existing:
-                _, error = yield call(self._client.get, Job, known.namespace, known.name)
-                if error is not None and not error.is_not_found:
-                    raise error
-                if error is not None:
+                found = yield from if_found(self._client.get, Job, known.namespace, known.name)
+                if found is None:
                     self._report(sync, "MissingJob", f"Active job went missing: {known.name}")
                     sync.forget(known.uid)
 
     def _read_again(self, sync: _Sync, job: Job) -> Any:
         """Reread the CronJob, since the informer may not list this Job as active yet."""
-        current, error = yield call(self._client.get, CronJob, job.namespace, sync.cron_job.name)
-        if error is not None:
-            raise error
+        current = yield from checked(self._client.get, CronJob, job.namespace, sync.cron_job.name)
         if any(known.uid == job.metadata.uid for known in current.status.active):
             sync.cron_job = current
         else:

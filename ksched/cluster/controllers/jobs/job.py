@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.owned import Owned, raise_unless_gone
 from ksched.cluster.controllers.common.pods import (
     controller_reference,
@@ -47,19 +47,18 @@ SUSPENDED = "Suspended"
 _OWN_NAME = "kubernetes.io/job-controller"
 
 
-class JobController:
+class JobController(Controller):
     """Keys are ``namespace/name`` of Jobs."""
 
+    COMPONENT = COMPONENT
+
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._clock = context.clock
-        self._events = context.events
+        super().__init__(context)
         self._config = context.config
         self._is_full_control_plane = context.is_full_control_plane
         self._jobs = context.informer(Job)
         self._all_pods = context.informer(Pod)
         self._failures: dict[str, Failures] = {}
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self.orphans = WorkQueue(context.kernel, self.release, context.config)
         self._pods = Owned(context, Pod, Job, self._enqueue_batched)
         self._tracker = Tracker(context)
@@ -267,7 +266,7 @@ class JobController:
         if (known is not None and known.status == "True") == is_suspended:
             return
         word = "suspended" if is_suspended else "resumed"
-        self._events.record(COMPONENT, sync.job, word.capitalize(), f"Job {word}")
+        self._record(sync.job, word.capitalize(), f"Job {word}")
         new = self._condition(SUSPENDED, f"Job{word.capitalize()}", f"Job {word}", str(is_suspended))
         now = self._clock.timestamp()
         sync.status = sync.status.replaced(

@@ -14,7 +14,7 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import ready_since
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Call, call
+from ksched.cluster.controllers.common.workqueue import Call, checked
 from ksched.cluster.controllers.jobs.failures import IGNORE, Failures, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import completion_index, format_indexes, is_indexed, valid_indexes
 from ksched.objects.apis.batch import Job, JobStatus, UncountedTerminatedPods
@@ -51,23 +51,6 @@ class JobSync:
     ``finished``: the reason the Job ended. ``failed_indexes``: None unless each index has its own back-off limit;
     ``last_failures``: the pod that failed last, by index, if it will be replaced.
     """
-
-    __slots__ = (
-        "active",
-        "active_pods",
-        "failed",
-        "failed_indexes",
-        "failures",
-        "finished",
-        "job",
-        "last_failures",
-        "pods",
-        "ready",
-        "status",
-        "succeeded",
-        "succeeded_indexes",
-        "terminating",
-    )
 
     def __init__(self, job: Job, pods: list[Pod]) -> None:
         self.job = job
@@ -184,9 +167,7 @@ class Tracker:
         return failure
 
     def _write(self, job: Job, status: JobStatus) -> Any:
-        written, error = yield call(self._client.update_status, job.replaced(status=status))
-        if error is not None:
-            raise error
+        written = yield from checked(self._client.update_status, job.replaced(status=status))
         return written, written.status
 
 

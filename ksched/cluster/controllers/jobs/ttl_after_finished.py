@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from ksched.cluster.controllers.common.context import Context
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.context import Context, Controller
+from ksched.cluster.controllers.common.workqueue import Steps, if_found
 from ksched.cluster.controllers.jobs.tracking import finished_condition
 from ksched.objects.apis.batch import Job
 from ksched.sim.kernel import SECOND
 
 
-class TTLAfterFinishedController:
+class TTLAfterFinishedController(Controller):
     """Keys are ``namespace/name`` of Jobs with ``ttlSecondsAfterFinished``."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._clock = context.clock
+        super().__init__(context)
         self._jobs = context.informer(Job)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._jobs.add_handler(self._enqueue, lambda old, new: self._enqueue(new))
 
     def _enqueue(self, job: Job) -> None:
@@ -38,18 +36,10 @@ class TTLAfterFinishedController:
         if job is None or not self._too_old(job):
             return
         # The informer may be stale: reread before an irreversible action.
-        fresh, error = yield call(self._client.get, Job, namespace, name)
-        if error is not None:
-            if error.is_not_found:
-                return
-            raise error
-        if not self._too_old(fresh):
+        fresh = yield from if_found(self._client.get, Job, namespace, name)
+        if fresh is None or not self._too_old(fresh):
             return
-        _, error = yield call(
-            self._client.delete, Job, namespace, name, uid=fresh.metadata.uid, propagation="Foreground"
-        )
-        if error is not None and not error.is_not_found:
-            raise error
+        yield from if_found(self._client.delete, Job, namespace, name, uid=fresh.metadata.uid, propagation="Foreground")
 
     def _too_old(self, job: Job) -> bool:
         expires = self._expires(job)

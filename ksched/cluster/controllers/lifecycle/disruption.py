@@ -7,12 +7,12 @@ from typing import Any
 
 from ksched.cluster.apiserver.registry import Resource
 from ksched.cluster.controllers.apps.rollout import resolve
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import is_finished, ready_since, referred
 from ksched.cluster.controllers.common.selected_pods import SelectedPods
 from ksched.cluster.controllers.common.status import set_pod_condition
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, if_found
 from ksched.objects.apis.apps import Deployment
 from ksched.objects.apis.policy import PodDisruptionBudget, PodDisruptionBudgetStatus
 from ksched.objects.core.pod import Pod
@@ -43,7 +43,6 @@ def scale_of_owner(context: Context, pod: Pod, owner: OwnerReference) -> tuple[s
     return found.metadata.uid, found.spec.replicas or 0
 
 
-COMPONENT = "controllermanager"
 DELETION_TIMEOUT = 2 * MINUTE
 """An entry of ``status.disruptedPods`` lapses if the pod is not being deleted this long after its eviction."""
 STALE_AFTER = 2 * MINUTE
@@ -52,17 +51,15 @@ TERMINATION_BY_KUBELET = "TerminationByKubelet"
 Key = tuple[str, str]
 
 
-class DisruptionController:
+class DisruptionController(Controller):
     """Keys are (namespace, name) of budgets. Pods are watched from the first budget on."""
 
+    COMPONENT = "controllermanager"
+
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._client = context.client
-        self._clock = context.clock
-        self._kernel = context.kernel
+        super().__init__(context, workers=1)
         self._budgets = context.informer(PodDisruptionBudget)
         self._pods = SelectedPods(context, self._pod_changed)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config, workers=1)
         self.stale = WorkQueue(context.kernel, self.sync_stale_condition, context.config, workers=1)
         self._budgets.add_handler(
             self._budget_added, self._budget_updated, lambda budget: self._pods.forget(budget.namespace, budget.name)
@@ -98,7 +95,7 @@ class DisruptionController:
                 f'Pod "{pod.namespace}"/"{pod.name}" matches multiple PodDisruptionBudgets.  '
                 f'Chose "{budgets[0]}" arbitrarily.'
             )
-            self._context.events.record(COMPONENT, pod, "MultiplePodDisruptionBudgets", message, WARNING)
+            self._record(pod, "MultiplePodDisruptionBudgets", message, WARNING)
         if budgets:
             self.queue.add((pod.namespace, budgets[0]))
 
@@ -176,7 +173,7 @@ class DisruptionController:
             if self._clock.parse(time) + DELETION_TIMEOUT < self._kernel.now:
                 where = f"{budget.namespace}/{budget.namespace}"  # not the budget's name: as upstream writes it
                 message = f"Pod was expected by PDB {where} to be deleted but it wasn't"
-                self._context.events.record(COMPONENT, pod, "NotDeleted", message, WARNING)
+                self._record(pod, "NotDeleted", message, WARNING)
             else:
                 disrupted[pod.name] = time
         return disrupted
@@ -184,9 +181,7 @@ class DisruptionController:
     def _write(self, budget: PodDisruptionBudget, status: PodDisruptionBudgetStatus) -> Any:
         if status == budget.status:
             return
-        _, error = yield call(self._client.update_status, budget.replaced(status=status))
-        if error is not None and not error.is_not_found:
-            raise error
+        yield from if_found(self._client.update_status, budget.replaced(status=status))
 
     # -- pods that were to be disrupted -----------------------------------------------------------------------
 
@@ -210,12 +205,7 @@ class DisruptionController:
             self.stale.add_after(key, left)
             return
         cleared = set_pod_condition(pod, Condition(type=DISRUPTION_TARGET, status="False"), self._clock.timestamp())
-        _, error = yield call(self._client.update_status, cleared)
-        if error is not None and not error.is_not_found:
-            raise error
-
-    def _record(self, budget: PodDisruptionBudget, reason: str, message: str, kind: str = "Normal") -> None:
-        self._context.events.record(COMPONENT, budget, reason, message, kind)
+        yield from if_found(self._client.update_status, cleared)
 
 
 def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:

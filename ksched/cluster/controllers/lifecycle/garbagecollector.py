@@ -10,10 +10,10 @@ from typing import Any
 
 from ksched.cluster.apiserver.deletion import BACKGROUND, FOREGROUND, ORPHAN, PROPAGATION_FINALIZERS
 from ksched.cluster.apiserver.registry import RESOURCES
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.owned import raise_unless_gone
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Call, Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Call, Steps, call, if_found
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import KubeObject, OwnerReference
 
@@ -21,16 +21,14 @@ _FOREGROUND = PROPAGATION_FINALIZERS[FOREGROUND]
 _ORPHAN = PROPAGATION_FINALIZERS[ORPHAN]
 
 
-class GarbageCollector:
+class GarbageCollector(Controller):
     """Keys are (model, namespace, name, uid) of dependents and owners to check."""
 
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._client = context.client
+        super().__init__(context, context.config.garbage_collector_workers)
         self._models: dict[tuple[str, str], type[KubeObject]] = {}  # by group and kind
         self._known: dict[str, Any] = {}  # possible owners, by uid
         self._dependents: dict[str, dict[str, Any]] = {}  # by owner uid
-        self.queue = WorkQueue(context.kernel, self.sync, context.config, context.config.garbage_collector_workers)
         if context.is_full_control_plane:
             context.kernel.call_later(0, self._watch_everything)
         else:
@@ -100,11 +98,9 @@ class GarbageCollector:
     def sync(self, key: tuple[type[KubeObject], str, str, str]) -> Steps:
         """Orphan or delete a terminating object's dependents, or delete an object without remaining owners."""
         model, namespace, name, uid = key
-        current, error = yield call(self._client.get, model, namespace, name)
-        if error is not None:
-            if error.is_not_found:
-                return
-            raise error
+        current = yield from if_found(self._client.get, model, namespace, name)
+        if current is None:
+            return
         meta = current.metadata
         if meta.uid != uid:
             return
@@ -154,9 +150,7 @@ class GarbageCollector:
 
     def _owner(self, model: type[KubeObject], namespace: str, reference: OwnerReference) -> Any:
         """Fetch the owner from the api-server; return None if it was deleted."""
-        owner, error = yield call(self._client.get, model, namespace, reference.name or "")
-        if error is not None and not error.is_not_found:
-            raise error
+        owner = yield from if_found(self._client.get, model, namespace, reference.name or "")
         return owner if owner is not None and owner.metadata.uid == reference.uid else None
 
     def _delete_dependents(self, owner: Any) -> Any:

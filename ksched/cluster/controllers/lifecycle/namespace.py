@@ -6,9 +6,9 @@ from collections import Counter
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.deletion import BACKGROUND
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import is_finished
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, checked, if_found
 from ksched.objects.core.configuration import ConfigMap, ServiceAccount
 from ksched.objects.core.namespace import Namespace
 from ksched.objects.core.pod import Pod
@@ -61,11 +61,9 @@ class NamespaceController:
 
     def sync(self, name: str) -> Steps:
         """Delete the namespace's content, then finalize it."""
-        namespace, error = yield call(self._client.get, Namespace, None, name)
-        if error is not None:
-            if error.is_not_found:
-                return
-            raise error
+        namespace = yield from if_found(self._client.get, Namespace, None, name)
+        if namespace is None:
+            return
         if namespace.metadata.deletion_timestamp is None or not namespace.spec.finalizers:
             return
         if namespace.status.phase != "Terminating":
@@ -74,9 +72,7 @@ class NamespaceController:
         if seconds:
             self.queue.add_after(name, (seconds // 2 + 1) * SECOND)
             return
-        _, error = yield call(self._client.patch, Namespace, None, name, _finalized, subresource="finalize")
-        if error is not None and not error.is_not_found:
-            raise error
+        yield from if_found(self._client.patch, Namespace, None, name, _finalized, subresource="finalize")
 
     def _empty(self, namespace: Namespace) -> Any:
         """Delete pods, then all other objects. Return the estimated seconds remaining."""
@@ -118,9 +114,7 @@ class NamespaceController:
         return longest if self._clock.kernel.now < since + longest * SECOND else 0
 
     def _list(self, kind: Kind[Any], namespace: str) -> Any:
-        found, error = yield call(self._client.list, kind.model, namespace=namespace)
-        if error is not None:
-            raise error
+        found = yield from checked(self._client.list, kind.model, namespace=namespace)
         return found.items
 
     def _report(self, namespace: Namespace, left: dict[str, _Left]) -> Any:
@@ -145,10 +139,7 @@ class NamespaceController:
         def change(current: Namespace) -> Namespace:
             return current.replaced(status=current.status.replaced(**changes))
 
-        written, error = yield call(self._client.patch, Namespace, None, namespace.name, change, subresource="status")
-        if error is not None:
-            raise error
-        return written
+        return (yield from checked(self._client.patch, Namespace, None, namespace.name, change, subresource="status"))
 
 
 def _finalized(namespace: Namespace) -> Namespace:
@@ -164,18 +155,17 @@ _ABOUT = (
 )
 
 
-class ServiceAccountController:
+class ServiceAccountController(Controller):
     """Creator of each namespace's ``default`` service account and root certificate. Keys are namespace names.
 
     Upstream: pkg/controller/serviceaccount and pkg/controller/certificates/rootcacertpublisher.
     """
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
+        super().__init__(context)
         self._namespaces = context.informer(Namespace)
         self._accounts = context.informer(ServiceAccount)
         self._maps = context.informer(ConfigMap)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._namespaces.add_handler(self._changed, lambda old, new: self._changed(new))
         self._accounts.add_handler(on_delete=self._gone)
         self._maps.add_handler(on_delete=self._gone)

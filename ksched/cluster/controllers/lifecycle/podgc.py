@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import is_finished
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call
 from ksched.cluster.controllers.nodes.taints import OUT_OF_SERVICE, has_taint, ready_status
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.core.node import Node
@@ -28,7 +28,7 @@ _NODE_IS_GONE = Condition(
 _NO_NODE = ""
 
 
-class PodGarbageCollector:
+class PodGarbageCollector(Controller):
     """Keys are names of nodes that are gone or out of service, "" for pods without a node.
 
     Keeps the configured number of terminated pods, newest first. Pods with a controller are skipped: they are deleted
@@ -36,9 +36,7 @@ class PodGarbageCollector:
     """
 
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._kernel = context.kernel
-        self._client = context.client
+        super().__init__(context)
         self._most = context.config.terminated_pods
         self._ended: dict[str, Pod] = {}
         self._timer: Timer | None = None
@@ -47,7 +45,6 @@ class PodGarbageCollector:
         """Time of the next check (ns), by key."""
         self._quarantined: set[str] = set()
         """Names of missing nodes that may still return."""
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._nodes.add_handler(on_update=self._node_changed, on_delete=lambda node: self.queue.add(node.name))
         context.informer(Pod).add_handler(self._check_at, self._updated, self._gone)
 

@@ -6,9 +6,9 @@ from typing import Any
 
 from ksched.cluster.apiserver.admission.pod_resources import Amounts
 from ksched.cluster.apiserver.registry import resource_name
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import is_finished
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, if_found
 from ksched.cluster.quota import total_usage, usage
 from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.pod import Pod
@@ -19,15 +19,13 @@ from ksched.objects.machinery.meta import KubeObject
 Key = tuple[str, str]
 
 
-class ResourceQuotaController:
+class ResourceQuotaController(Controller):
     """Keys are (namespace, name) of quotas. Other objects are watched from the first quota on."""
 
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._client = context.client
+        super().__init__(context)
         self._quotas = context.informer(ResourceQuota)
         self._watches = False
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._quotas.add_handler(self._quota_added, self._quota_updated)
 
     def _quota_added(self, quota: ResourceQuota) -> None:
@@ -65,9 +63,7 @@ class ResourceQuotaController:
         used = total_usage(quota, (obj for store in stores for obj in store.values()))
         status = quota.status.replaced(hard=hard, used=used)
         if (status.hard, status.used) != (quota.status.hard, quota.status.used):
-            _, error = yield call(self._client.update_status, quota.replaced(status=status))
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.update_status, quota.replaced(status=status))
 
 
 def _concerns(kind: Kind[Any], hard: Amounts) -> bool:

@@ -18,7 +18,7 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import NORMAL, WARNING
 from ksched.cluster.controllers.common.owned import raise_unless_gone
 from ksched.cluster.controllers.common.status import set_pod_condition
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, if_found
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.nodes.taints import (
     NOT_READY,
@@ -258,9 +258,7 @@ class NodeLifecycleController:
         if given_up is None or status == "Unknown" or self._kernel.now < given_up:
             return status
         lost = node.replaced(status=node.status.replaced(conditions=self._unknown_conditions(node)))
-        _, error = yield call(self._client.update_status, lost)
-        if error is not None and not error.is_not_found:
-            raise error
+        yield from if_found(self._client.update_status, lost)
         return "Unknown"
 
     def _unknown_conditions(self, node: Node) -> tuple[Condition, ...]:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from ksched.cluster.apiserver.client import Client
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.owned import raise_unless_gone
 from ksched.cluster.controllers.common.status import set_pod_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
@@ -93,7 +93,6 @@ def _write(client: Client, node: Node, change: Any) -> Any:
     raise_unless_gone(error)
 
 
-COMPONENT = "taint-eviction-controller"
 Key = tuple[str, str, str | None]
 """Namespace, name and uid: a pod that reuses the name of an evicted one must not be deleted in its place."""
 
@@ -105,21 +104,20 @@ class _Eviction(NamedTuple):
     timer: Timer
 
 
-class TaintEvictionController:
+class TaintEvictionController(Controller):
     """``queue`` holds the keys of pods due for eviction, ``nodes`` the names of nodes whose taints changed.
 
     Pods are watched from the first such taint on.
     """
 
+    COMPONENT = "taint-eviction-controller"
+
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._kernel = context.kernel
-        self._client = context.client
+        super().__init__(context)
         self._taints: dict[str, tuple[Taint, ...]] = {}
         """By name of the node."""
         self._evictions: dict[Key, _Eviction] = {}
         self._watches_pods = False
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self.nodes = WorkQueue(context.kernel, self.sync_node, context.config)
         context.informer(Node).add_handler(
             self._node_changed, lambda old, new: self._node_changed(new), self._node_gone
@@ -191,13 +189,13 @@ class TaintEvictionController:
         planned = self._evictions.pop(key, None)
         if planned is not None:
             planned.timer.cancel()
-            self._record(key, f"Cancelling deletion of Pod {key[0]}/{key[1]}")
+            self._report(key, f"Cancelling deletion of Pod {key[0]}/{key[1]}")
 
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: Key) -> Steps:
         """Record the disruption in the pod's status, then delete it."""
-        self._record(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
+        self._report(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
         namespace, name, uid = key
         pod, error = yield call(self._client.get, Pod, namespace, name)
         if error is None and pod.metadata.uid == uid:
@@ -217,9 +215,9 @@ class TaintEvictionController:
         if error is not None and not error.is_not_found:
             raise error
 
-    def _record(self, key: Key, message: str) -> None:
+    def _report(self, key: Key, message: str) -> None:
         pod = ObjectReference(kind=Pod.KIND, namespace=key[0], name=key[1], api_version=Pod.API_VERSION)
-        self._context.events.record(COMPONENT, pod, "TaintManagerEviction", message)
+        self._record(pod, "TaintManagerEviction", message)
 
 
 def tolerated_for(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> int | None:

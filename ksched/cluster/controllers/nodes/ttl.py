@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ksched.cluster.controllers.common.context import Context
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.context import Context, Controller
+from ksched.cluster.controllers.common.workqueue import Steps, if_found
 from ksched.objects.core.node import Node
 
 ANNOTATION = "node.alpha.kubernetes.io/ttl"
@@ -11,15 +11,13 @@ _STEPS = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, N
 """(fewest nodes, most nodes, seconds): the ranges overlap, so that a node more or less changes nothing."""
 
 
-class TTLController:
+class TTLController(Controller):
     """Keys are names of nodes."""
 
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._client = context.client
+        super().__init__(context)
         self._nodes = context.informer(Node)
         self._step = 0
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._nodes.add_handler(self._changed, lambda old, new: self._changed(new))
 
     def _changed(self, node: Node) -> None:
@@ -48,6 +46,4 @@ class TTLController:
                 return node
             return node.replaced(metadata=node.metadata.replaced(annotations={**annotations, ANNOTATION: seconds}))
 
-        _, error = yield call(self._client.patch, Node, None, name, change)
-        if error is not None and not error.is_not_found:
-            raise error
+        yield from if_found(self._client.patch, Node, None, name, change)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import ready_since
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call
 from ksched.cluster.controllers.services.service_pods import (
     HEADLESS,
     TRIGGER_TIME,
@@ -43,13 +43,12 @@ class _Port(NamedTuple):
     app_protocol: str | None
 
 
-class EndpointsController:
+class EndpointsController(Controller):
     """Keys are (namespace, name) of services."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
+        super().__init__(context)
         self._endpoints = context.informer(Endpoints)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods = ServicePods(context, self.queue.add)
         self._endpoints.add_handler(on_delete=lambda gone: self.queue.add((gone.namespace, gone.name)))
 

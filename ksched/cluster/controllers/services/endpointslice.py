@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from hashlib import md5
 from typing import Any, NamedTuple
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import controller_reference, ready_since
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue
+from ksched.cluster.controllers.common.workqueue import Steps
 from ksched.cluster.controllers.services.service_pods import (
     HEADLESS,
     MANAGED_BY,
@@ -59,12 +59,12 @@ class _Offer(NamedTuple):
     identity: tuple[object, ...]
 
 
-class EndpointSliceController:
+class EndpointSliceController(Controller):
     """Keys are (namespace, name) of services."""
 
     def __init__(self, context: Context) -> None:
+        super().__init__(context)
         self._nodes = context.informer(Node)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods = ServicePods(context, self.queue.add)
         self._slices = OwnedSlices(context, CONTROLLER, self.queue.add)
         self._hints = TopologyHints(context)

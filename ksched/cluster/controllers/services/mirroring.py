@@ -5,9 +5,9 @@ Upstream: pkg/controller/endpointslicemirroring.
 
 from __future__ import annotations
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import controller_reference
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue
+from ksched.cluster.controllers.common.workqueue import Steps
 from ksched.cluster.controllers.services.service_pods import MANAGED_BY, TRIGGER_TIME, Key, OwnedSlices, given
 from ksched.objects.core.endpoints import EndpointAddress, Endpoints, EndpointSubset
 from ksched.objects.core.networking import Endpoint, EndpointConditions, EndpointPort, EndpointSlice, Service
@@ -22,13 +22,13 @@ MOST = 1000
 _NOT_COPIED = (TRIGGER_TIME, "kubectl.kubernetes.io/last-applied-configuration")
 
 
-class EndpointSliceMirroringController:
+class EndpointSliceMirroringController(Controller):
     """Keys are (namespace, name) of Endpoints, which are those of their service."""
 
     def __init__(self, context: Context) -> None:
+        super().__init__(context)
         self._services = context.informer(Service)
         self._endpoints = context.informer(Endpoints)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._slices = OwnedSlices(context, CONTROLLER, self.queue.add)
         for informer in (self._services, self._endpoints):
             informer.add_handler(self._changed, lambda old, new: self._changed(new), self._changed)

@@ -8,7 +8,7 @@ from typing import Any, Final
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.pods import is_finished, ready_since
 from ksched.cluster.controllers.common.selected_pods import SelectedPods
-from ksched.cluster.controllers.common.workqueue import call
+from ksched.cluster.controllers.common.workqueue import call, if_found
 from ksched.objects.core.networking import EndpointSlice, Service, ServicePort
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import ObjectReference, condition_of
@@ -193,9 +193,7 @@ class OwnedSlices:
                 self._written[uid] = int(written.metadata.resource_version)
                 known.setdefault(uid, written)
         for one in unwanted:
-            _, error = yield call(self._client.delete, EndpointSlice, one.namespace, one.name)
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.delete, EndpointSlice, one.namespace, one.name)
 
 
 def _revision(found: EndpointSlice) -> int:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import controller_reference, is_finished
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
 from ksched.objects.core.volumes import Volume
@@ -18,15 +18,14 @@ OF_CLAIMS = "kubernetes.io/pvc-protection"
 OF_VOLUMES = "kubernetes.io/pv-protection"
 
 
-class VolumeProtectionController:
+class VolumeProtectionController(Controller):
     """Removal of protection finalizers (pkg/controller/volume/*protection). Keys are (model, namespace, name)."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
+        super().__init__(context)
         self._pods = context.informer(Pod)
         self._claims = context.informer(PersistentVolumeClaim)
         self._volumes = context.informer(PersistentVolume)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         for informer in (self._claims, self._volumes):
             informer.add_handler(self._changed, lambda old, new: self._changed(new))
         self._pods.add_handler(on_update=self._pod_updated, on_delete=self._pod_left)
@@ -80,14 +79,13 @@ def claims_of(pod: Pod) -> Iterator[str]:
             yield f"{pod.name}-{volume.name}"
 
 
-class EphemeralVolumeController:
+class EphemeralVolumeController(Controller):
     """Creator of pod-owned claims (pkg/controller/volume/ephemeral). Keys are (namespace, name) of pods."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
+        super().__init__(context)
         self._pods = context.informer(Pod)
         self._claims = context.informer(PersistentVolumeClaim)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods.add_handler(self._pod_added)
         self._claims.add_handler(on_delete=self._claim_deleted)
 

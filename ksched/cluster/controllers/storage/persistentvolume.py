@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from ksched.cluster.controllers.common.context import Context
-from ksched.cluster.controllers.common.events import NORMAL, WARNING
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.context import Context, Controller
+from ksched.cluster.controllers.common.events import WARNING
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects.core.node import Node
 from ksched.objects.core.storage import (
@@ -103,14 +103,14 @@ _ASKED = (
 )
 
 
-class PersistentVolumeController:
+class PersistentVolumeController(Controller):
     """Keys are ("claim", namespace, name) and ("volume", "", name)."""
 
+    COMPONENT = "persistentvolume-controller"
+
     def __init__(self, context: Context) -> None:
-        self._client = context.client
-        self._events = context.events
+        super().__init__(context)
         self._is_full_control_plane = context.is_full_control_plane
-        self._kernel = context.kernel
         self._delay = context.config.provisioning
         self._volumes = context.informer(PersistentVolume)
         self._claims = context.informer(PersistentVolumeClaim)
@@ -120,7 +120,6 @@ class PersistentVolumeController:
         self._provisioning: dict[str, int] = {}
         """Provisioning completion time (ns) by claim uid."""
         self._is_requeued = False
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._claims.add_handler(self._claim_changed, lambda old, new: self._claim_changed(new), self._claim_deleted)
         self._volumes.add_handler(self._volume_changed, lambda old, new: self._volume_changed(new), self._volume_gone)
         self._classes.add_handler(lambda new: self._enqueue_pending())
@@ -285,9 +284,7 @@ class PersistentVolumeController:
         ref = volume.spec.claim_ref
         assert ref is not None
         # The informer may be stale: reread before an irreversible action.
-        current, error = yield call(self._client.get, PersistentVolumeClaim, ref.namespace, ref.name or "")
-        if error is not None and not error.is_not_found:
-            raise error
+        current = yield from if_found(self._client.get, PersistentVolumeClaim, ref.namespace, ref.name or "")
         if current is not None and current.metadata.uid == ref.uid:
             return
         if volume.status.phase == FAILED:
@@ -297,9 +294,7 @@ class PersistentVolumeController:
             return
         problem = _why_not_deleted(volume)
         if problem is None:
-            _, error = yield call(self._client.delete, PersistentVolume, None, volume.name, uid=volume.metadata.uid)
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(self._client.delete, PersistentVolume, None, volume.name, uid=volume.metadata.uid)
         else:
             yield from self._set_volume_phase(released, FAILED, problem)
             self._record(volume, "VolumeFailedDelete", problem, WARNING)
@@ -340,15 +335,7 @@ class PersistentVolumeController:
     def _update(self, obj: Any, *, status: bool = False) -> Any:
         """Write ``obj``; a conflict ends the sync, and the queue retries it."""
         write = self._client.update_status if status else self._client.update
-        result, error = yield call(write, obj)
-        if error is not None:
-            raise error
-        return result
-
-    def _record(
-        self, about: PersistentVolume | PersistentVolumeClaim, reason: str, message: str, kind: str = NORMAL
-    ) -> None:
-        self._events.record("persistentvolume-controller", about, reason, message, kind)
+        return (yield from checked(write, obj))
 
 
 def _is_default(storage_class: StorageClass) -> bool:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import controller_reference
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
 from ksched.objects.apis.devices import CLAIM_FINALIZER, ResourceClaim, ResourceClaimTemplate
 from ksched.objects.core.pod import Pod, PodResourceClaimStatus
 from ksched.objects.machinery.meta import ObjectMeta
@@ -20,15 +20,14 @@ _LONGEST_BASE = 57
 """Leaves space for a hyphen and five random characters in a name of 63."""
 
 
-class ResourceClaimController:
+class ResourceClaimController(Controller):
     """Keys are (kind, namespace, name) of pods that lack claims, and of claims that pods have left."""
 
     def __init__(self, context: Context) -> None:
-        self._client = context.client
+        super().__init__(context)
         self._pods = context.informer(Pod)
         self._claims = context.informer(ResourceClaim)
         self._owned = context.dependents(ResourceClaim)
-        self.queue = WorkQueue(context.kernel, self.sync, context.config)
         self._pods.add_handler(self._pod_added, self._pod_updated, self._release)
         self._claims.add_handler(on_update=self._claim_updated)
 
@@ -70,12 +69,8 @@ class ResourceClaimController:
             claim = self._claim_for(pod, wanted.name or "")
             if claim is None:
                 arguments = (ResourceClaimTemplate, pod.namespace, wanted.resource_claim_template_name)
-                template, error = yield call(self._client.get, *arguments)
-                if error is not None:
-                    raise error
-                claim, error = yield call(self._client.create, _from_template(template, pod, wanted.name or ""))
-                if error is not None:
-                    raise error
+                template = yield from checked(self._client.get, *arguments)
+                claim = yield from checked(self._client.create, _from_template(template, pod, wanted.name or ""))
             generated.append(PodResourceClaimStatus(name=wanted.name, resource_claim_name=claim.name))
         if generated:
             change = partial(_with_claims, tuple(generated))
@@ -99,9 +94,7 @@ class ResourceClaimController:
                 gone.add(consumer.uid)
         if gone:
             arguments = (ResourceClaim, claim.namespace, claim.name, partial(_without, frozenset(gone)))
-            claim, error = yield call(self._client.patch, *arguments, subresource="status", uid=claim.metadata.uid)
-            if error is not None and not error.is_not_found:
-                raise error
+            claim = yield from if_found(self._client.patch, *arguments, subresource="status", uid=claim.metadata.uid)
         if claim is None or claim.status.reserved_for:
             return
         if CLAIM_FINALIZER in claim.metadata.finalizers and (gone or claim.metadata.deletion_timestamp is not None):
