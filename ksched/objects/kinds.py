@@ -22,8 +22,8 @@ from ksched.objects.core.storage import *
 from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RULES, Kind
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation import names
-from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import IMMUTABLE, check_finalizer_domains, check_metadata, check_metadata_update
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors
+from ksched.objects.validation.metadata import check_finalizer_domains, check_metadata, check_metadata_update
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 K = TypeVar("K", bound=KubeObject)

@@ -86,6 +86,13 @@ def modified(resource: str, name: str) -> ApiError:
     )
 
 
+def invalid_value(kind: str, name: str, path: str, value: object, why: str) -> ApiError:
+    """Like :func:`invalid`, for a single field."""
+    violated = FieldErrors()
+    violated.invalid(path, value, why)
+    return invalid(kind, name, violated)
+
+
 def invalid(kind: str, name: str, violated: FieldErrors) -> ApiError:
     """``kind`` has its group: ``Deployment.apps``."""
     details = object_details(kind, name)

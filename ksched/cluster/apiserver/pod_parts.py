@@ -5,7 +5,7 @@ from __future__ import annotations
 from ksched.cluster.apiserver.pod_status import qos_class
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.pod_parts import check_resize
+from ksched.objects.validation.pod_updates import check_resize
 
 
 def resized(wanted: Pod, current: Pod) -> Pod:

@@ -399,9 +399,12 @@ class ApiServer:
             then(None, errors.no_subresource(resource.name, SCALE))
             return
         if replicas < 0:
-            violated = FieldErrors()
-            violated.invalid("spec.replicas", replicas, "must be greater than or equal to 0")
-            then(None, errors.invalid("Scale.autoscaling", name, violated))
+            then(
+                None,
+                errors.invalid_value(
+                    "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
+                ),
+            )
             return
 
         def scaled(obj: Any) -> Any:

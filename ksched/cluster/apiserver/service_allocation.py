@@ -9,7 +9,6 @@ from typing import Any
 from ksched.cluster.apiserver import errors
 from ksched.objects.core.networking import SERVICE, Service, ServicePort, ServiceSpec
 from ksched.objects.core.service_updates import EXTERNAL_NAME, LOAD_BALANCER, has_health_check, has_node_ports
-from ksched.objects.validation.field_errors import FieldErrors
 
 ADDRESSES = ipaddress.IPv4Network("10.96.0.0/12")
 NODE_PORTS = range(30000, 32768)
@@ -123,6 +122,4 @@ def _with_families(service: Service) -> ServiceSpec:
 
 
 def _refuse(service: Service, path: str, value: Any, why: str) -> None:
-    violated = FieldErrors()
-    violated.invalid(path, value, why)
-    raise errors.invalid(SERVICE.qualified_name, service.name, violated)
+    raise errors.invalid_value(SERVICE.qualified_name, service.name, path, value, why)

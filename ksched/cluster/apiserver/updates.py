@@ -12,7 +12,7 @@ from ksched.objects.kinds import DECLARED, default, violations
 from ksched.objects.machinery.kind import STATUS, Kind
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.pod_parts import check_ephemeral_update
+from ksched.objects.validation.pod_updates import check_ephemeral_update
 
 
 def check(obj: KubeObject, old: KubeObject | None = None) -> None:
@@ -32,9 +32,9 @@ def check_preconditions(resource: Resource, wanted: KubeObject, current: KubeObj
     if int(version) and version != stored.resource_version:
         raise errors.modified(resource.name, current.name)
     if not int(version) and not resource.kind.unconditional:
-        violated = FieldErrors()
-        violated.invalid("metadata.resourceVersion", 0, "must be specified for an update")
-        raise errors.invalid(resource.name, current.name, violated)
+        raise errors.invalid_value(
+            resource.name, current.name, "metadata.resourceVersion", 0, "must be specified for an update"
+        )
 
 
 def other_uid(resource: Resource, current: KubeObject, wanted: str) -> errors.ApiError:

@@ -11,8 +11,7 @@ from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, Str, Struc
 from ksched.objects.machinery.kind import METADATA_CHANGE, RULES, Kind, without_status
 from ksched.objects.machinery.meta import Condition, KubeObject, LabelSelector, ObjectMeta, ObjectReference
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.job_status import check_job_status
-from ksched.objects.validation.job_updates import check_job_update
+from ksched.objects.validation.job_updates import check_job_status, check_job_update
 from ksched.objects.validation.jobs import check_cron_job, check_generated, check_hostnames, check_job
 from ksched.objects.validation.values import MAX_INT32
 

@@ -227,11 +227,7 @@ def _check_claim_spec(errors: FieldErrors, path: str, spec: ResourceClaimSpec) -
     seen: set[str] = set()
     for index, request in enumerate(spec.devices.requests):
         at = f"{path}.devices.requests[{index}]"
-        if not request.name:
-            errors.required(f"{at}.name")
-        elif request.name in seen:
-            errors.duplicate(f"{at}.name", request.name)
-        seen.add(request.name or "")
+        errors.required_unique(f"{at}.name", request.name, seen)
         if (request.exactly is None) != bool(request.first_available):
             errors.required(at, "exactly one of `exactly` and `firstAvailable` is required")
         if request.exactly is not None:
@@ -439,11 +435,7 @@ def _slice_rules(errors: FieldErrors, resource_slice: ResourceSlice) -> None:
         check_node_selector(errors, "spec.nodeSelector", spec.node_selector)
     seen: set[str] = set()
     for index, device in enumerate(spec.devices):
-        if not device.name:
-            errors.required(f"spec.devices[{index}].name")
-        elif device.name in seen:
-            errors.duplicate(f"spec.devices[{index}].name", device.name)
-        seen.add(device.name or "")
+        errors.required_unique(f"spec.devices[{index}].name", device.name, seen)
 
 
 def reaches(place: ResourceSliceSpec | Device, node: Node) -> bool:

@@ -4,7 +4,7 @@ In v1.35 a pod names a group inside a Workload (``spec.workloadRef``). Since v1.
 which a pod names in ``spec.schedulingGroup``, and a Workload has templates for them. The models read all of it.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from pydantic import Field
@@ -13,9 +13,8 @@ from ksched.objects.machinery.base import Int, KubeModel, Many, Str, Struct
 from ksched.objects.machinery.kind import CHANGE, METADATA_CHANGE, RULES, Kind, without_status
 from ksched.objects.machinery.meta import Condition, KubeObject
 from ksched.objects.validation import names
-from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import IMMUTABLE
-from ksched.objects.validation.values import check
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors
+from ksched.objects.validation.values import check_required
 
 _VERSIONS: Final = ("v1alpha1", "v1alpha3", "v1beta1")
 _MAX_TEMPLATES: Final = 8
@@ -136,31 +135,18 @@ def _check_policy(errors: FieldErrors, path: str, policy: PodGroupSchedulingPoli
 
 def _check_constraints(errors: FieldErrors, path: str, constraints: PodGroupSchedulingConstraints | None) -> None:
     topology: Sequence[TopologyConstraint] = () if constraints is None else constraints.topology
-    if len(topology) > 1:
-        errors.too_many(f"{path}.topology", len(topology), 1)
+    errors.at_most(f"{path}.topology", topology, 1)
     for index, constraint in enumerate(topology):
-        _check_name(errors, f"{path}.topology[{index}].key", constraint.key, names.qualified_name)
-
-
-def _check_name(
-    errors: FieldErrors, path: str, name: str | None, rule: Callable[[str], names.Problems | None] = names.dns_label
-) -> None:
-    if name:
-        check(errors, path, name, rule)
-    else:
-        errors.required(path)
+        check_required(errors, f"{path}.topology[{index}].key", constraint.key, names.qualified_name)
 
 
 def _check_groups(errors: FieldErrors, path: str, groups: Sequence[PodGroupTemplate]) -> None:
-    if len(groups) > _MAX_TEMPLATES:
-        errors.too_many(path, len(groups), _MAX_TEMPLATES)
+    errors.at_most(path, groups, _MAX_TEMPLATES)
     seen: set[str | None] = set()
     for index, group in enumerate(groups):
         at = f"{path}[{index}]"
-        _check_name(errors, f"{at}.name", group.name)
-        if group.name in seen:
-            errors.duplicate(at, group.name)
-        seen.add(group.name)
+        check_required(errors, f"{at}.name", group.name, names.dns_label)
+        errors.unique(at, group.name, seen)
         field = "policy" if path == "spec.podGroups" else "schedulingPolicy"
         _check_policy(errors, f"{at}.{field}", group.policy if field == "policy" else group.scheduling_policy)
         _check_constraints(errors, f"{at}.schedulingConstraints", group.scheduling_constraints)

@@ -8,6 +8,7 @@ from ksched.objects.machinery.meta import Condition, KubeObject, LabelSelector
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.metadata import check_label_selector
+from ksched.objects.validation.values import check_not_negative
 
 
 class PodDisruptionBudgetSpec(KubeModel):
@@ -56,21 +57,14 @@ def _budget_rules(errors: FieldErrors, budget: PodDisruptionBudget) -> None:
     for path, bound in (("spec.minAvailable", spec.min_available), ("spec.maxUnavailable", spec.max_unavailable)):
         errors.number_or_percent(path, bound)
         errors.at_most_all(path, bound)
-    if spec.selector is not None:
-        check_label_selector(errors, "spec.selector", spec.selector)
+    check_label_selector(errors, "spec.selector", spec.selector)
     policies = ("AlwaysAllow", "IfHealthyBudget")
     errors.one_of("spec.unhealthyPodEvictionPolicy", spec.unhealthy_pod_eviction_policy, policies)
 
 
 def _budget_status_rules(errors: FieldErrors, new: PodDisruptionBudget, old: PodDisruptionBudget) -> None:
-    status = new.status
-    for path, number in (
-        ("status.disruptionsAllowed", status.disruptions_allowed),
-        ("status.currentHealthy", status.current_healthy),
-        ("status.desiredHealthy", status.desired_healthy),
-        ("status.expectedPods", status.expected_pods),
-    ):
-        errors.at_least(path, number, 0)
+    counts = ("disruptions_allowed", "current_healthy", "desired_healthy", "expected_pods")
+    check_not_negative(errors, "status", new.status, *counts)
 
 
 POD_DISRUPTION_BUDGET = Kind(

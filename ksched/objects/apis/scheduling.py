@@ -11,7 +11,6 @@ from ksched.objects.machinery.kind import CHANGE, METADATA_CHANGE, RULES, Kind
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import IMMUTABLE
 from ksched.objects.validation.values import check
 
 
@@ -65,8 +64,7 @@ def _check_system_class(errors: FieldErrors, priority_class: PriorityClass) -> N
 def _class_update_rules(errors: FieldErrors, new: PriorityClass, old: PriorityClass) -> None:
     if (new.value or 0) != (old.value or 0):
         errors.forbidden("value", "may not be changed in an update.")
-    if new.preemption_policy != old.preemption_policy:
-        errors.invalid("preemptionPolicy", new.preemption_policy, IMMUTABLE)
+    errors.unchanged("preemptionPolicy", new.preemption_policy, old.preemption_policy)
 
 
 PRIORITY_CLASS = Kind(

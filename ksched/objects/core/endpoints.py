@@ -71,10 +71,8 @@ def _endpoints_rules(errors: FieldErrors, endpoints: Endpoints) -> None:
 def _check_address(errors: FieldErrors, path: str, address: EndpointAddress) -> None:
     ip = address.ip or ""
     check(errors, f"{path}.ip", ip, names.ip_address)
-    if address.hostname:
-        check(errors, f"{path}.hostname", address.hostname, names.dns_label)
-    if address.node_name is not None:
-        check(errors, f"{path}.nodeName", address.node_name, names.dns_subdomain)
+    check(errors, f"{path}.hostname", address.hostname or None, names.dns_label)
+    check(errors, f"{path}.nodeName", address.node_name, names.dns_subdomain)
     check_endpoint_ip(errors, f"{path}.ip", ip)
 
 
@@ -85,8 +83,7 @@ def _check_port(errors: FieldErrors, path: str, port: SubsetPort, *, needs_name:
         errors.required(f"{path}.name")
     errors.within(f"{path}.port", port.port or 0, 1, 65535)
     errors.one_of(f"{path}.protocol", port.protocol, PROTOCOLS)
-    if port.app_protocol is not None:
-        check(errors, f"{path}.appProtocol", port.app_protocol, names.qualified_name)
+    check(errors, f"{path}.appProtocol", port.app_protocol, names.qualified_name)
 
 
 ENDPOINTS = Kind(

@@ -18,8 +18,7 @@ from ksched.objects.machinery.base import Bool, Int, IntOrStr, KubeModel, Many, 
 from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RULES, Kind
 from ksched.objects.machinery.meta import Condition, KubeObject, ObjectReference
 from ksched.objects.validation import names
-from ksched.objects.validation.endpoint_slices import check_endpoint_slice
-from ksched.objects.validation.services import check_service, check_service_update
+from ksched.objects.validation.services import check_endpoint_slice, check_service, check_service_update
 
 
 class ServicePort(KubeModel):

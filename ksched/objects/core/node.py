@@ -165,10 +165,7 @@ def _check_taints(errors: FieldErrors, taints: tuple[Taint, ...]) -> None:
         check(errors, f"{path}.key", taint.key or "", names.qualified_name)
         if taint.value and (problems := names.label_value(taint.value)) is not None:
             errors.invalid(f"{path}.value", taint.value, ";".join(problems))
-        if not taint.effect:
-            errors.required(f"{path}.effect")
-        else:
-            errors.one_of(f"{path}.effect", taint.effect, TAINT_EFFECTS)
+        errors.required_one_of(f"{path}.effect", taint.effect, TAINT_EFFECTS)
         # A key may occur once per effect.
         if (taint.key, taint.effect) in seen:
             shown = {

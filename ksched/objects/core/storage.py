@@ -19,15 +19,16 @@ from ksched.objects.machinery.kind import CHANGE, METADATA, METADATA_CHANGE, RUL
 from ksched.objects.machinery.meta import Condition, KubeObject, LabelSelector, ObjectReference
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import NodeSelector
-from ksched.objects.validation.persistent_volume_claims import check_claim, check_claim_status, check_claim_update
-from ksched.objects.validation.persistent_volumes import check_volume, check_volume_update
-from ksched.objects.validation.storage_classes import (
+from ksched.objects.validation.claims import check_claim, check_claim_status, check_claim_update
+from ksched.objects.validation.persistent_volumes import (
     check_attachment,
     check_attributes_class,
     check_attributes_class_update,
     check_csi_driver_update,
     check_csi_node,
     check_storage_class,
+    check_volume,
+    check_volume_update,
 )
 
 

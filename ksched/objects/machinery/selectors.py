@@ -19,7 +19,6 @@ GT: Final = "Gt"
 LT: Final = "Lt"
 
 LABEL_OPERATORS: Final = (IN, NOT_IN, EXISTS, DOES_NOT_EXIST)
-NODE_OPERATORS: Final = (*LABEL_OPERATORS, GT, LT)
 
 METADATA_NAME: Final = "metadata.name"
 

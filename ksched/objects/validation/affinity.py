@@ -65,8 +65,9 @@ def _check_node_affinity(errors: FieldErrors, path: str, affinity: NodeAffinity)
 
 def check_node_selector(errors: FieldErrors, path: str, selector: NodeSelector) -> None:
     """Validate a node selector: at least one term."""
-    if not selector.node_selector_terms:
-        errors.required(f"{path}.nodeSelectorTerms", "must have at least one node selector term")
+    errors.present(
+        f"{path}.nodeSelectorTerms", selector.node_selector_terms, "must have at least one node selector term"
+    )
     for index, term in enumerate(selector.node_selector_terms):
         check_node_selector_term(errors, f"{path}.nodeSelectorTerms[{index}]", term)
 
@@ -130,10 +131,8 @@ def _check_pod_affinity(errors: FieldErrors, path: str, affinity: PodAffinity | 
 
 
 def _check_pod_affinity_term(errors: FieldErrors, path: str, term: PodAffinityTerm) -> None:
-    if term.label_selector is not None:
-        check_label_selector(errors, f"{path}.labelSelector", term.label_selector)
-    if term.namespace_selector is not None:
-        check_label_selector(errors, f"{path}.namespaceSelector", term.namespace_selector)
+    check_label_selector(errors, f"{path}.labelSelector", term.label_selector)
+    check_label_selector(errors, f"{path}.namespaceSelector", term.namespace_selector)
     for namespace in term.namespaces:
         check(errors, f"{path}.namespace", namespace, names.dns_label)
     _check_label_keys(errors, path, term.match_label_keys, term.mismatch_label_keys, term.label_selector)
@@ -193,8 +192,7 @@ def check_tolerations(errors: FieldErrors, path: str, tolerations: tuple[Tolerat
         else:
             known = ("Equal", "Exists", "Lt", "Gt") if operator in ("Lt", "Gt") else ("Equal", "Exists")
             errors.unsupported(f"{at}.operator", operator, known)
-        if toleration.effect:
-            errors.one_of(f"{at}.effect", toleration.effect, TAINT_EFFECTS)
+        errors.one_of(f"{at}.effect", toleration.effect or None, TAINT_EFFECTS)
 
 
 # --- topology -------------------------------------------------------------------------------------------------------
@@ -208,8 +206,7 @@ def check_spread_constraints(errors: FieldErrors, path: str, constraints: tuple[
         if (constraint.max_skew or 0) <= 0:
             errors.invalid(f"{at}.maxSkew", constraint.max_skew or 0, "must be greater than zero")
         errors.present(f"{at}.topologyKey", key, "can not be empty")
-        if action not in _ACTIONS:
-            errors.unsupported(f"{at}.whenUnsatisfiable", action, _ACTIONS)
+        errors.one_of(f"{at}.whenUnsatisfiable", action, _ACTIONS)
         if kinds[index] in kinds[index + 1 :]:
             errors.duplicate(f"{at}.{{topologyKey, whenUnsatisfiable}}", f"{{{key}, {action}}}")
         if constraint.min_domains is not None:
@@ -217,8 +214,7 @@ def check_spread_constraints(errors: FieldErrors, path: str, constraints: tuple[
         errors.one_of(f"{at}.nodeAffinityPolicy", constraint.node_affinity_policy, _POLICIES)
         errors.one_of(f"{at}.nodeTaintsPolicy", constraint.node_taints_policy, _POLICIES)
         _check_label_keys(errors, at, constraint.match_label_keys, (), constraint.label_selector)
-        if constraint.label_selector is not None:
-            check_label_selector(errors, f"{at}.labelSelector", constraint.label_selector)
+        check_label_selector(errors, f"{at}.labelSelector", constraint.label_selector)
 
 
 def _check_min_domains(errors: FieldErrors, path: str, count: int, action: str) -> None:

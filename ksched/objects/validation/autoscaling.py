@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.values import check, check_required
+from ksched.objects.validation.values import check_required
 
 if TYPE_CHECKING:
     from ksched.objects.apis.autoscaling import (
@@ -63,8 +63,7 @@ def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
     """Require exactly the source that ``type`` names."""
     kind = metric.type or ""
     errors.present(f"{path}.type", kind, "must specify a metric source type")
-    if kind not in _SOURCES:
-        errors.unsupported(f"{path}.type", kind, _SOURCES)
+    errors.one_of(f"{path}.type", kind, _SOURCES)
     sources = (metric.object, metric.external, metric.pods, metric.resource, metric.container_resource)
     given = {field: source for field, source in zip(_FIELDS, sources, strict=True) if source is not None}
     if given:
@@ -111,10 +110,7 @@ def _check_pods(errors: FieldErrors, path: str, source: MetricSource) -> None:
 
 def _check_container_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
     errors.present(f"{path}.name", source.name, "must specify a resource name")
-    if not source.container:
-        errors.required(f"{path}.container", "must specify a container")
-    else:
-        check(errors, f"{path}.container", source.container, names.dns_label)
+    check_required(errors, f"{path}.container", source.container, names.dns_label, "must specify a container")
     _check_resource_target(errors, f"{path}.target", source.target)
 
 
@@ -139,10 +135,7 @@ _CHECKS: Final = dict(
 
 def _check_identifier(errors: FieldErrors, path: str, metric: MetricIdentifier | None) -> None:
     name = metric.name if metric is not None else None
-    if not name:
-        errors.required(f"{path}.metric.name", "must specify a metric name")
-    else:
-        check(errors, f"{path}.metric.name", name, names.path_segment)
+    check_required(errors, f"{path}.metric.name", name, names.path_segment, "must specify a metric name")
 
 
 def _check_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:
@@ -168,8 +161,7 @@ def _check_scaling(errors: FieldErrors, path: str, rules: ScalingRules | None) -
     errors.present(f"{path}.policies", rules.policies, "must specify at least one Policy")
     for index, policy in enumerate(rules.policies):
         at = f"{path}.policies[{index}]"
-        if policy.type not in ("Percent", "Pods"):
-            errors.unsupported(f"{at}.type", policy.type or "", ("Percent", "Pods"))
+        errors.one_of(f"{at}.type", policy.type or "", ("Percent", "Pods"))
         for field, number in (("value", policy.value or 0), ("periodSeconds", policy.period_seconds or 0)):
             if number <= 0:
                 errors.invalid(f"{at}.{field}", number, "must be greater than zero")

@@ -10,14 +10,13 @@ from ksched.objects.resources import is_sidecar
 from ksched.objects.validation import names
 from ksched.objects.validation.environment import check_variable_sources, check_variables
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.mounts import check_devices, check_mounts
 from ksched.objects.validation.probes import check_lifecycle, check_probes
 from ksched.objects.validation.quantities import check_requirements
 from ksched.objects.validation.security import check_container_security
-from ksched.objects.validation.values import PROTOCOLS, check, check_required, read
+from ksched.objects.validation.values import PROTOCOLS, check, check_relative, check_required, read
 
 if TYPE_CHECKING:
-    from ksched.objects.core.pod import Container, ContainerPort, EphemeralContainer, PodSpec
+    from ksched.objects.core.pod import Container, ContainerPort, EphemeralContainer, PodSpec, VolumeMount
     from ksched.objects.core.volumes import Volume
 
 _PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
@@ -59,9 +58,7 @@ def check_containers(errors: FieldErrors, path: str, containers: tuple[Container
     for index, container in enumerate(containers):
         at = f"{path}[{index}]"
         _check_container(errors, at, container, pod)
-        if (container.name or "") in seen:
-            errors.duplicate(f"{at}.name", container.name or "")
-        seen.add(container.name or "")
+        errors.unique(f"{at}.name", container.name or "", seen)
         check_lifecycle(errors, f"{at}.lifecycle", container.lifecycle, pod.grace_seconds)
         check_probes(errors, at, container)
         _check_restart_policy(errors, at, container)
@@ -114,9 +111,7 @@ def check_ephemeral_containers(errors: FieldErrors, path: str, spec: PodSpec, po
         at = f"{path}[{index}]"
         _check_container(errors, at, container, pod)
         check_image(errors, at, container)
-        if (container.name or "") in seen:
-            errors.duplicate(f"{at}.name", container.name or "")
-        seen.add(container.name or "")
+        errors.unique(f"{at}.name", container.name or "", seen)
         if container.target_container_name and container.target_container_name not in others:
             errors.not_found(f"{at}.targetContainerName", container.target_container_name)
         _check_ephemeral(errors, at, container)
@@ -179,10 +174,8 @@ def _check_ports(errors: FieldErrors, path: str, ports: tuple[ContainerPort, ...
             if len(errors) == before and port.name in seen:
                 errors.duplicate(f"{at}.name", port.name)
             seen.add(port.name)
-        if not port.container_port:
-            errors.required(f"{at}.containerPort")
-        else:
-            errors.within(f"{at}.containerPort", port.container_port, 1, 65535)
+        errors.present(f"{at}.containerPort", port.container_port)
+        errors.within(f"{at}.containerPort", port.container_port or None, 1, 65535)
         errors.within(f"{at}.hostPort", port.host_port or None, 1, 65535)
         errors.one_of(f"{at}.protocol", port.protocol, PROTOCOLS)
 
@@ -194,9 +187,7 @@ def _check_host_ports(errors: FieldErrors, path: str, containers: Iterable[Conta
         for position, port in enumerate(container.ports):
             if port.host_port:
                 key = f"{port.protocol or 'TCP'}/{port.host_ip or ''}/{port.host_port}"
-                if key in taken:
-                    errors.duplicate(f"{path}[{index}].ports[{position}].hostPort", key)
-                taken.add(key)
+                errors.unique(f"{path}[{index}].ports[{position}].hostPort", key, taken)
 
 
 def _check_resize_policies(errors: FieldErrors, path: str, policies: tuple[Any, ...], restart_policy: str) -> None:
@@ -205,17 +196,9 @@ def _check_resize_policies(errors: FieldErrors, path: str, policies: tuple[Any, 
         policy = read(errors, f"{path}[{index}]", ContainerResizePolicy, written)
         if policy is None:
             continue
-        if policy.resource_name in seen:
-            errors.duplicate(f"{path}[{index}]", policy.resource_name)
-        seen.add(policy.resource_name)
-        for value, known in (
-            (policy.resource_name, ("cpu", "memory")),
-            (policy.restart_policy, _RESIZE_POLICIES),
-        ):
-            if not value:
-                errors.required(path)
-            else:
-                errors.one_of(path, value, known)
+        errors.unique(f"{path}[{index}]", policy.resource_name, seen)
+        errors.required_one_of(path, policy.resource_name, ("cpu", "memory"))
+        errors.required_one_of(path, policy.restart_policy, _RESIZE_POLICIES)
         if restart_policy == "Never" and policy.restart_policy != "NotRequired":
             detail = "must be 'NotRequired' when pod `restartPolicy` is 'Never'"
             errors.invalid(path, policy.restart_policy or "", detail)
@@ -224,23 +207,100 @@ def _check_resize_policies(errors: FieldErrors, path: str, policies: tuple[Any, 
 def _check_restart_policy(errors: FieldErrors, path: str, container: Container) -> None:
     """Validate a container's restart policy and restart rules."""
     rules = container.restart_policy_rules
-    if container.restart_policy is None:
-        if rules:
-            errors.required(f"{path}.restartPolicy", "must specify restartPolicy when restart rules are used")
-    else:
-        errors.one_of(f"{path}.restartPolicy", container.restart_policy, _RESTART_POLICIES)
-    if len(rules) > _MAX_RESTART_RULES:
-        errors.too_many(f"{path}.restartPolicyRules", len(rules), _MAX_RESTART_RULES)
+    if container.restart_policy is None and rules:
+        errors.required(f"{path}.restartPolicy", "must specify restartPolicy when restart rules are used")
+    errors.one_of(f"{path}.restartPolicy", container.restart_policy, _RESTART_POLICIES)
+    errors.at_most(f"{path}.restartPolicyRules", rules, _MAX_RESTART_RULES)
     for index, rule in enumerate(rules):
         at = f"{path}.restartPolicyRules[{index}]"
-        if rule.action not in ("Restart", "RestartAllContainers"):
-            errors.unsupported(f"{at}.action", rule.action or "", ("Restart", "RestartAllContainers"))
+        errors.one_of(f"{at}.action", rule.action or "", ("Restart", "RestartAllContainers"))
         if rule.exit_codes is None:
             errors.required(f"{at}.exitCodes", "must be specified")
             continue
         codes = read(errors, f"{at}.exitCodes", ContainerRestartRuleOnExitCodes, rule.exit_codes)
         if codes is not None:
-            if codes.operator not in ("In", "NotIn"):
-                errors.unsupported(f"{at}.exitCodes.operator", codes.operator or "", ("In", "NotIn"))
-            if len(codes.values) > _MAX_EXIT_CODES:
-                errors.too_many(f"{at}.exitCodes.values", len(codes.values), _MAX_EXIT_CODES)
+            errors.one_of(f"{at}.exitCodes.operator", codes.operator or "", ("In", "NotIn"))
+            errors.at_most(f"{at}.exitCodes.values", codes.values, _MAX_EXIT_CODES)
+
+
+_PROPAGATIONS: Final = ("Bidirectional", "HostToContainer", "None")
+_RECURSIVE_READ_ONLY: Final = ("Disabled", "Enabled", "IfPossible")
+
+
+def check_mounts(errors: FieldErrors, path: str, container: Container, volumes: Mapping[str, Volume]) -> None:
+    """Validate volume mounts."""
+    devices = {device.name or "": device.device_path or "" for device in container.volume_devices}
+    seen: set[str] = set()
+    for index, mount in enumerate(container.volume_mounts):
+        at, name, place = f"{path}[{index}]", mount.name or "", mount.mount_path or ""
+        errors.present(f"{at}.name", name)
+        if name not in volumes:
+            errors.not_found(f"{at}.name", name)
+        errors.present(f"{at}.mountPath", place)
+        if place in seen:
+            errors.invalid(f"{at}.mountPath", place, "must be unique")
+        seen.add(place)
+        if name in devices:
+            errors.invalid(f"{at}.name", name, "must not already exist in volumeDevices")
+        if place in devices.values():
+            errors.invalid(f"{at}.mountPath", place, "must not already exist as a path in volumeDevices")
+        _check_sub_paths(errors, path, at, mount)
+        _check_propagation(errors, path, mount, container.security_context)
+
+
+def _check_sub_paths(errors: FieldErrors, path: str, at: str, mount: VolumeMount) -> None:
+    """Validate subpaths. As upstream, a path error names the list instead of the mount."""
+    if mount.sub_path:
+        check_relative(errors, f"{path}.subPath", mount.sub_path)
+    if mount.sub_path_expr:
+        if mount.sub_path:
+            errors.invalid(f"{at}.subPathExpr", mount.sub_path_expr, "subPathExpr and subPath are mutually exclusive")
+        check_relative(errors, f"{path}.subPathExpr", mount.sub_path_expr)
+
+
+def _check_propagation(errors: FieldErrors, path: str, mount: VolumeMount, security_context: Any) -> None:
+    propagation, recursive = mount.mount_propagation, mount.recursive_read_only
+    errors.one_of(f"{path}.mountPropagation", propagation, _PROPAGATIONS)
+    privileged = isinstance(security_context, dict) and security_context.get("privileged") is True
+    if propagation == "Bidirectional" and not privileged:
+        detail = "Bidirectional mount propagation is available only to privileged containers"
+        errors.forbidden(f"{path}.mountPropagation", detail)
+    if recursive in ("Enabled", "IfPossible"):
+        at = f"{path}.recursiveReadOnly"
+        if not mount.read_only:
+            errors.forbidden(at, "may only be specified when readOnly is true")
+        if propagation not in (None, "None"):
+            errors.forbidden(at, "may only be specified when mountPropagation is None or not specified")
+    else:
+        errors.one_of(f"{path}.recursiveReadOnly", recursive, _RECURSIVE_READ_ONLY)
+
+
+def check_devices(errors: FieldErrors, path: str, container: Container, volumes: Mapping[str, Volume]) -> None:
+    """Validate raw block devices."""
+    mounts = {mount.name or "": mount.mount_path or "" for mount in container.volume_mounts}
+    names_seen: set[str] = set()
+    places_seen: set[str] = set()
+    for index, device in enumerate(container.volume_devices):
+        at, name, place = f"{path}[{index}]", device.name or "", device.device_path or ""
+        volume = volumes.get(name)
+        errors.present(f"{at}.name", name)
+        if name in names_seen:
+            errors.invalid(f"{at}.name", name, "must be unique")
+        if volume is None:
+            errors.not_found(f"{at}.name", name)
+        elif volume.persistent_volume_claim is None and volume.ephemeral is None:
+            detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
+            errors.invalid(f"{at}.name", name, detail)
+        errors.present(f"{at}.devicePath", place)
+        if place in places_seen:
+            errors.invalid(f"{at}.devicePath", place, "must be unique")
+        if ".." in place.split("/"):
+            errors.invalid(f"{at}.devicePath", place, "can not contain backsteps ('..')")
+        else:
+            places_seen.add(place)
+        if name in mounts:
+            errors.invalid(f"{at}.name", name, "must not already exist in volumeMounts")
+        if place in mounts.values():
+            errors.invalid(f"{at}.devicePath", place, "must not already exist as a path in volumeMounts")
+        if name:
+            names_seen.add(name)

@@ -97,10 +97,8 @@ def _check_key(errors: FieldErrors, path: str, selector: KeySelector) -> None:
 def _check_file_key(errors: FieldErrors, path: str, selector: FileKeySelector) -> None:
     check_required(errors, f"{path}.key", selector.key, names.env_name)
     check_required(errors, f"{path}.volumeName", selector.volume_name, names.dns_label)
-    if not selector.path:
-        errors.required(f"{path}.path")
-    else:
-        check_no_backsteps(errors, f"{path}.path", selector.path)
+    errors.present(f"{path}.path", selector.path)
+    check_no_backsteps(errors, f"{path}.path", selector.path or "")
 
 
 def check_field(errors: FieldErrors, path: str, selector: ObjectFieldSelector, known: Collection[str]) -> None:
@@ -157,15 +155,11 @@ def check_variable_sources(errors: FieldErrors, path: str, sources: Iterable[Any
         source = read(errors, at, EnvFromSource, written)
         if source is None:
             continue
-        if source.prefix:
-            check(errors, f"{at}.prefix", source.prefix, names.env_name)
-        given = [("configMapRef", source.config_map_ref), ("secretRef", source.secret_ref)]
-        given = [(field, reference) for field, reference in given if reference is not None]
-        for field, reference in given:
-            if reference is not None and reference.name:
-                check(errors, f"{at}.{field}.name", reference.name, names.dns_subdomain)
-            else:
-                errors.required(f"{at}.{field}.name")
+        check(errors, f"{at}.prefix", source.prefix or None, names.env_name)
+        references = {"configMapRef": source.config_map_ref, "secretRef": source.secret_ref}
+        given = {field: reference for field, reference in references.items() if reference is not None}
+        for field, reference in given.items():
+            check_required(errors, f"{at}.{field}.name", reference.name, names.dns_subdomain)
         if not given:
             errors.invalid(path, "", "must specify one of: `configMapRef` or `secretRef`")
         elif len(given) > 1:

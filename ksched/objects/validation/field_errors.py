@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Sized
+from typing import Final, NamedTuple, TypeVar
 
 from ksched.errors import InputError
 from ksched.objects.machinery.base import KubeModel, jsonable
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.validation import names
 
+_T = TypeVar("_T")
+
+IMMUTABLE: Final = "field is immutable"
 _SHOWN = 10
 _LONGEST = 400
 """Limits on the number and length of messages in an InputError."""
@@ -84,10 +87,12 @@ class FieldErrors:
         """Report a value that exceeds ``most`` bytes, without quoting it."""
         self._add(path, "FieldValueTooLong", "Too long", f"may not be more than {most} bytes")
 
-    def too_many(self, path: str, count: int, most: int) -> None:
-        """Report a list with more than ``most`` entries."""
-        body = f"Too many: {count}: must have at most {most} item{'' if most == 1 else 's'}"
-        self._add(path, "FieldValueTooMany", body)
+    def at_most(self, path: str, items: Sized, most: int) -> bool:
+        """Require a list to have at most ``most`` entries, and return whether it has."""
+        if len(items) > most:
+            body = f"Too many: {len(items)}: must have at most {most} item{'' if most == 1 else 's'}"
+            self._add(path, "FieldValueTooMany", body)
+        return len(items) <= most
 
     def present(self, path: str, value: object, detail: str = "") -> None:
         """Require ``value`` to be set and not empty."""
@@ -98,6 +103,29 @@ class FieldErrors:
         """Require ``value``, if set, to be one of ``supported``."""
         if value is not None and value not in supported:
             self.unsupported(path, value, supported)
+
+    def required_one_of(self, path: str, value: str | None, supported: Collection[str], detail: str = "") -> None:
+        """Require ``value`` to be set and one of ``supported``."""
+        self.present(path, value, detail)
+        self.one_of(path, value or None, supported)
+
+    def unique(self, path: str, value: _T, seen: set[_T]) -> None:
+        """Require ``value`` not to be among ``seen``, and add it."""
+        if value in seen:
+            self.duplicate(path, value)
+        seen.add(value)
+
+    def required_unique(self, path: str, name: str | None, seen: set[str]) -> None:
+        """Require a name that is not among ``seen``, and add it."""
+        if name:
+            self.unique(path, name, seen)
+        else:
+            self.required(path)
+
+    def unchanged(self, path: str, new: object, old: object) -> None:
+        """Forbid a change of an immutable field."""
+        if new != old:
+            self.invalid(path, new, IMMUTABLE)
 
     def at_least(self, path: str, value: int | None, minimum: int) -> None:
         """Require ``value``, if set, to be at least ``minimum`` and to fit an int64."""

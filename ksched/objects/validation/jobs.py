@@ -16,10 +16,9 @@ from ksched.objects.core.settings import (
 )
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.indexes import count_indexes
 from ksched.objects.validation.internal import internal
 from ksched.objects.validation.metadata import check_label_selector
-from ksched.objects.validation.templates import as_written, check_selected, check_template, is_new
+from ksched.objects.validation.pods import as_written, check_selected, check_template, is_new
 from ksched.objects.validation.values import check, check_count, omitted, read
 
 if TYPE_CHECKING:
@@ -79,19 +78,13 @@ def check_hostnames(errors: FieldErrors, job: Job) -> None:
 
 def check_job_spec(errors: FieldErrors, path: str, spec: JobSpec) -> None:
     """Validate the spec of a Job or Job template, except for the selector."""
-    for field, count in (
-        ("parallelism", spec.parallelism),
-        ("completions", spec.completions),
-        ("activeDeadlineSeconds", spec.active_deadline_seconds),
-        ("backoffLimit", spec.backoff_limit),
-        ("ttlSecondsAfterFinished", spec.ttl_seconds_after_finished),
-        ("backoffLimitPerIndex", spec.backoff_limit_per_index),
-        ("maxFailedIndexes", spec.max_failed_indexes),
-    ):
-        if field == "activeDeadlineSeconds":
-            errors.at_least(f"{path}.{field}", count, 0)
-        else:
-            check_count(errors, f"{path}.{field}", count)
+    check_count(errors, f"{path}.parallelism", spec.parallelism)
+    check_count(errors, f"{path}.completions", spec.completions)
+    errors.at_least(f"{path}.activeDeadlineSeconds", spec.active_deadline_seconds, 0)
+    check_count(errors, f"{path}.backoffLimit", spec.backoff_limit)
+    check_count(errors, f"{path}.ttlSecondsAfterFinished", spec.ttl_seconds_after_finished)
+    check_count(errors, f"{path}.backoffLimitPerIndex", spec.backoff_limit_per_index)
+    check_count(errors, f"{path}.maxFailedIndexes", spec.max_failed_indexes)
     if spec.max_failed_indexes is not None and spec.backoff_limit_per_index is None:
         errors.required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified")
     if spec.managed_by is not None:
@@ -229,8 +222,7 @@ def _check_policies(errors: FieldErrors, path: str, spec: JobSpec) -> None:
 
 
 def _check_failure_policy(errors: FieldErrors, path: str, policy: PodFailurePolicy, spec: JobSpec) -> None:
-    if len(policy.rules) > _MAX_RULES:
-        errors.too_many(path, len(policy.rules), _MAX_RULES)
+    errors.at_most(path, policy.rules, _MAX_RULES)
     pod = spec.template.spec
     containers = {container.name for container in (*pod.containers, *pod.init_containers)}
     for index, rule in enumerate(policy.rules):
@@ -257,26 +249,23 @@ def _check_action(errors: FieldErrors, path: str, rule: PodFailurePolicyRule, sp
 
 
 def _check_conditions(errors: FieldErrors, path: str, conditions: tuple[OnPodCondition, ...]) -> None:
-    if len(conditions) > _MAX_RULES:
-        errors.too_many(path, len(conditions), _MAX_RULES)
+    errors.at_most(path, conditions, _MAX_RULES)
     for index, condition in enumerate(conditions):
         check(errors, f"{path}[{index}].type", condition.type or "", names.qualified_name)
         errors.one_of(f"{path}[{index}].status", condition.status, _CONDITION_STATUS)
 
 
 def _check_exit_codes(errors: FieldErrors, path: str, codes: OnExitCodes, containers: set[Any]) -> None:
-    if not codes.operator:
-        errors.required(f"{path}.operator", f"valid values: {_listed(('In', 'NotIn'))}")
-    else:
-        errors.one_of(f"{path}.operator", codes.operator, ("In", "NotIn"))
+    errors.required_one_of(
+        f"{path}.operator", codes.operator, ("In", "NotIn"), f"valid values: {_listed(('In', 'NotIn'))}"
+    )
     if codes.container_name is not None and codes.container_name not in containers:
         detail = "must be one of the container or initContainer names in the pod template"
         errors.invalid(f"{path}.containerName", codes.container_name, detail)
     values = codes.values
     if not values:
-        errors.invalid(f"{path}.values", list(values) or None, "at least one value is required")
-    elif len(values) > _MAX_EXIT_CODES:
-        errors.too_many(f"{path}.values", len(values), _MAX_EXIT_CODES)
+        errors.invalid(f"{path}.values", None, "at least one value is required")
+    errors.at_most(f"{path}.values", values, _MAX_EXIT_CODES)
     for index, value in enumerate(values):
         if codes.operator == "In" and value == 0:
             errors.invalid(f"{path}.values[{index}]", value, "must not be 0 for the In operator")
@@ -294,8 +283,7 @@ def _listed(values: tuple[str, ...]) -> str:
 
 def _check_success_policy(errors: FieldErrors, path: str, policy: SuccessPolicy, completions: int) -> None:
     errors.present(path, policy.rules, "at least one rules must be specified when the successPolicy is specified")
-    if len(policy.rules) > _MAX_RULES:
-        errors.too_many(path, len(policy.rules), _MAX_RULES)
+    errors.at_most(path, policy.rules, _MAX_RULES)
     for index, rule in enumerate(policy.rules):
         _check_success_rule(errors, f"{path}[{index}]", rule, completions)
 
@@ -320,3 +308,60 @@ def _check_success_rule(errors: FieldErrors, path: str, rule: SuccessPolicyRule,
     if indexes is not None and count > named:
         source = "the number of indexes in the specified succeededIndexes field"
         errors.invalid(f"{path}.succeededCount", count, f"must be less than or equal to {named} ({source})")
+
+
+# --- indexes, as a Job's status and policies write them: 1,3-5,7 ------------------------------------------------------
+
+
+def count_indexes(text: str, completions: int) -> int:
+    """Count the indexes in a text. Raise ValueError with upstream's message if malformed."""
+    total, last = 0, None
+    for first, end in _intervals(text, completions):
+        if last is not None and last >= first:
+            raise ValueError(f"non-increasing order, previous: {last}, current: {first}")
+        total += end - first + 1
+        last = end
+    return total
+
+
+def _intervals(text: str, completions: int) -> list[tuple[int, int]]:
+    return [_interval(part, completions) for part in text.split(",")] if text else []
+
+
+def _interval(text: str, completions: int) -> tuple[int, int]:
+    parts = text.split("-")
+    if len(parts) > 2:
+        raise ValueError(
+            f'the fragment "{text}" violates the requirement that an index interval can have at most two parts '
+            "separated by '-'"
+        )
+    first, end = _index(parts[0], completions), _index(parts[-1], completions)
+    if len(parts) == 2 and first >= end:
+        raise ValueError(f"non-increasing order, previous: {first}, current: {end}")
+    return first, end
+
+
+def _index(text: str, completions: int) -> int:
+    if not re.fullmatch(r"[+-]?[0-9]{1,18}", text, re.ASCII):
+        raise ValueError(f'cannot convert string to integer for index: "{text}"')
+    if int(text) >= completions:
+        raise ValueError(f'too large index: "{text}"')
+    return int(text)
+
+
+def first_common(one: str, other: str, completions: int) -> int | None:
+    """Return the first index in both texts, ignoring malformed parts."""
+    found = [valid_intervals(text, completions) for text in (one, other)]
+    common = [max(a, c) for a, b in found[0] for c, d in found[1] if a <= d and c <= b]
+    return min(common, default=None)
+
+
+def valid_intervals(text: str, completions: int) -> list[tuple[int, int]]:
+    """Parse inclusive intervals, skipping those that are malformed or reach ``completions``."""
+    intervals = []
+    for part in text.split(",") if text else ():
+        try:
+            intervals.append(_interval(part, completions))
+        except ValueError:
+            continue
+    return intervals

@@ -9,8 +9,8 @@ from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU, MEMORY, PODS
 from ksched.objects.validation import names
 from ksched.objects.validation.affinity import check_tolerations
-from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import IMMUTABLE, check_labels
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors
+from ksched.objects.validation.metadata import check_labels
 from ksched.objects.validation.quantities import (
     CONTAINER_RESOURCES,
     COUNTED,
@@ -158,9 +158,7 @@ def check_limit_range(errors: FieldErrors, limit_range: LimitRange) -> None:
             errors.invalid(f"{path}.type", kind, problems)
         elif "/" not in kind and kind not in _LIMIT_TYPES:
             errors.invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified")
-        if kind in seen:
-            errors.duplicate(f"{path}.type", kind)
-        seen.add(kind)
+        errors.unique(f"{path}.type", kind, seen)
         _check_item(errors, path, item)
 
 
@@ -228,8 +226,7 @@ def _check_ratio(errors: FieldErrors, path: str, ratio: Quantity, bounds: Mappin
 
 def check_runtime_class(errors: FieldErrors, runtime_class: RuntimeClass) -> None:
     """Validate the handler and the scheduling constraints."""
-    handler = runtime_class.handler or ""
-    check_required(errors, "handler", handler, names.dns_label)
+    check_required(errors, "handler", runtime_class.handler, names.dns_label)
     if runtime_class.scheduling is not None:
         check_labels(errors, "scheduling.nodeSelector", runtime_class.scheduling.node_selector)
         check_tolerations(errors, "scheduling.tolerations", runtime_class.scheduling.tolerations)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from ksched.objects.machinery.base import camel
 from ksched.objects.machinery.meta import KubeObject, LabelSelector, ObjectMeta, OwnerReference
 from ksched.objects.machinery.selectors import DOES_NOT_EXIST, EXISTS, IN, LABEL_OPERATORS, NOT_IN
 from ksched.objects.validation import names
-from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors
+from ksched.objects.validation.values import NameRule, check
 
 _MAX_ANNOTATIONS: Final = 256 * 1024
 """Bytes of all annotations of an object."""
@@ -17,8 +18,6 @@ _ORPHAN: Final = "orphan"
 _FOREGROUND: Final = "foregroundDeletion"
 STANDARD_FINALIZERS: Final = ("kubernetes", _ORPHAN, _FOREGROUND)
 WITHOUT_DOMAIN: Final = "name is neither a standard finalizer name nor is it fully qualified"
-
-NameRule = Callable[[str], names.Problems | None]
 
 
 def check_metadata(errors: FieldErrors, obj: KubeObject, name_rule: NameRule) -> None:
@@ -60,7 +59,6 @@ def check_metadata_update(errors: FieldErrors, new: ObjectMeta, old: ObjectMeta)
     _check_maps(errors, new)
 
 
-IMMUTABLE: Final = "field is immutable"
 _FIXED: Final = (
     "name",
     "namespace",
@@ -128,8 +126,7 @@ def _check_owners(errors: FieldErrors, owners: tuple[OwnerReference, ...]) -> No
 def _check_finalizers(errors: FieldErrors, finalizers: tuple[str, ...]) -> None:
     path = "metadata.finalizers"
     for finalizer in finalizers:
-        if (problems := names.qualified_name(finalizer)) is not None:
-            errors.invalid(path, finalizer, problems)
+        check(errors, path, finalizer, names.qualified_name)
     if _ORPHAN in finalizers and _FOREGROUND in finalizers:
         errors.invalid(path, finalizers, f"finalizer {_ORPHAN} and {_FOREGROUND} cannot be both set")
 
@@ -141,20 +138,19 @@ def check_finalizer_domains(errors: FieldErrors, meta: ObjectMeta) -> None:
             errors.invalid(f"metadata.finalizers[{index}]", finalizer, WITHOUT_DOMAIN)
 
 
-def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector) -> None:
-    """Validate keys, operators and values of a label selector."""
+def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector | None) -> None:
+    """Validate keys, operators and values of a label selector, if set."""
+    if selector is None:
+        return
     check_labels(errors, f"{path}.matchLabels", selector.match_labels)
     for index, requirement in enumerate(selector.match_expressions):
         at = f"{path}.matchExpressions[{index}]"
         if requirement.operator not in LABEL_OPERATORS:
             errors.invalid(f"{at}.operator", requirement.operator or "", "not a valid selector operator")
         check_value_count(errors, at, requirement.operator, requirement.values)
-        key = requirement.key or ""
-        if (problems := names.qualified_name(key)) is not None:
-            errors.invalid(f"{at}.key", key, problems)
+        check(errors, f"{at}.key", requirement.key or "", names.qualified_name)
         for position, value in enumerate(requirement.values):
-            if (problems := names.label_value(value)) is not None:
-                errors.invalid(f"{at}.values[{position}]", value, problems)
+            check(errors, f"{at}.values[{position}]", value, names.label_value)
 
 
 def check_value_count(errors: FieldErrors, path: str, operator: str | None, values: tuple[str, ...]) -> None:

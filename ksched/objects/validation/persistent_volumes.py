@@ -1,4 +1,4 @@
-"""Rules for PersistentVolumes (pkg/apis/core/validation: ValidatePersistentVolume and its update)."""
+"""Rules for PersistentVolumes (pkg/apis/core/validation) and the kinds of storage.k8s.io (pkg/apis/storage)."""
 
 from __future__ import annotations
 
@@ -8,19 +8,24 @@ from typing import TYPE_CHECKING, Any, Final
 from ksched.objects.validation import names
 from ksched.objects.validation.affinity import check_node_selector
 from ksched.objects.validation.claims import VOLUME_MODES, check_access_modes
-from ksched.objects.validation.field_errors import FieldErrors, shown
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors, shown
 from ksched.objects.validation.internal import differences, internal
-from ksched.objects.validation.metadata import IMMUTABLE
-from ksched.objects.validation.values import check, check_no_backsteps
+from ksched.objects.validation.values import check, check_no_backsteps, check_required
 from ksched.objects.validation.volumes import check_csi_driver, check_host_path, check_nfs
 from ksched.objects.wellknown import BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL
 
 if TYPE_CHECKING:
     from ksched.objects.core.storage import (
+        CSIDriver,
+        CSINode,
         CSIPersistentVolumeSource,
         LocalVolumeSource,
         PersistentVolume,
         PersistentVolumeSpec,
+        StorageClass,
+        TopologySelectorTerm,
+        VolumeAttachment,
+        VolumeAttributesClass,
         VolumeNodeAffinity,
     )
 
@@ -65,8 +70,7 @@ def check_volume(errors: FieldErrors, volume: PersistentVolume) -> None:
         else:
             check_node_selector(errors, "spec.nodeAffinity.required", spec.node_affinity.required)
     _check_source(errors, spec)
-    if spec.storage_class_name:
-        check(errors, "spec.storageClassName", spec.storage_class_name, names.dns_subdomain)
+    check(errors, "spec.storageClassName", spec.storage_class_name or None, names.dns_subdomain)
     errors.one_of("spec.volumeMode", spec.volume_mode, VOLUME_MODES)
     attributes = spec.volume_attributes_class_name
     if attributes == "":
@@ -84,8 +88,7 @@ def check_volume_update(errors: FieldErrors, new: PersistentVolume, old: Persist
         return
     if any(getattr(after, field) != getattr(before, field) for field in SOURCES):
         _check_same_source(errors, after, before)
-    if after.volume_mode != before.volume_mode:
-        errors.invalid("volumeMode", after.volume_mode, IMMUTABLE)
+    errors.unchanged("volumeMode", after.volume_mode, before.volume_mode)
     nodes = after.node_affinity
     if before.node_affinity not in (None, nodes) and _renamed(nodes) != _renamed(before.node_affinity):
         why = f"{IMMUTABLE}, except for updating from beta label to GA"
@@ -149,10 +152,8 @@ def _check_source(errors: FieldErrors, spec: PersistentVolumeSpec) -> None:
 
 
 def _check_local(errors: FieldErrors, path: str, source: LocalVolumeSource) -> None:
-    if not source.path:
-        errors.required(f"{path}.path")
-    else:
-        check_no_backsteps(errors, f"{path}.path", source.path)
+    errors.present(f"{path}.path", source.path)
+    check_no_backsteps(errors, f"{path}.path", source.path or "")
 
 
 def _check_csi(errors: FieldErrors, path: str, source: CSIPersistentVolumeSource) -> None:
@@ -166,3 +167,78 @@ _CHECKS: Final[dict[str, Callable[[FieldErrors, str, Any], None]]] = {
     "local": _check_local,
     "csi": _check_csi,
 }
+
+
+_MAX_PARAMETERS: Final = 512
+_MAX_PARAMETER_BYTES: Final = 256 * 1024
+
+
+def check_storage_class(errors: FieldErrors, storage_class: StorageClass) -> None:
+    """Validate provisioner, parameters, policies and topologies."""
+    check_required(errors, "provisioner", (storage_class.provisioner or "").lower(), names.qualified_name)
+    _check_parameters(errors, storage_class.parameters)
+    errors.one_of("reclaimPolicy", storage_class.reclaim_policy or None, ("Delete", "Retain"))
+    errors.one_of("volumeBindingMode", storage_class.volume_binding_mode, ("Immediate", "WaitForFirstConsumer"))
+    for index, term in enumerate(storage_class.allowed_topologies):
+        _check_topology(errors, f"allowedTopologies[{index}].matchLabelExpressions", term)
+
+
+def _check_parameters(errors: FieldErrors, parameters: dict[str, str]) -> None:
+    if len(parameters) > _MAX_PARAMETERS:
+        errors.too_long("parameters", _MAX_PARAMETERS)
+        return
+    if "" in parameters:
+        errors.invalid("parameters", "", "field can not be empty.")
+    if sum(len(key.encode()) + len(value.encode()) for key, value in parameters.items()) > _MAX_PARAMETER_BYTES:
+        errors.too_long("parameters", _MAX_PARAMETER_BYTES)
+
+
+def _check_topology(errors: FieldErrors, path: str, term: TopologySelectorTerm) -> None:
+    seen: set[str] = set()
+    for index, requirement in enumerate(term.match_label_expressions):
+        at, key = f"{path}[{index}]", requirement.key or ""
+        errors.present(f"{at}.values", requirement.values)
+        for position, value in enumerate(requirement.values):
+            if value in requirement.values[:position]:
+                errors.duplicate(f"{at}.values[{position}]", value)
+        check(errors, f"{at}.key", key, names.qualified_name)
+        errors.unique(f"{at}.key", key, seen)
+
+
+def check_attributes_class(errors: FieldErrors, attributes: VolumeAttributesClass) -> None:
+    """Require a valid driver and at least one parameter."""
+    check_required(errors, "driverName", (attributes.driver_name or "").lower(), names.qualified_name)
+    _check_parameters(errors, attributes.parameters)
+    errors.present("parameters", attributes.parameters, "must contain at least one key/value pair")
+
+
+def check_attributes_class_update(errors: FieldErrors, new: VolumeAttributesClass, old: VolumeAttributesClass) -> None:
+    """Forbid changes to the driver and parameters."""
+    if new.driver_name != old.driver_name:
+        errors.forbidden("driverName", "updates to driverName are forbidden.")
+    if new.parameters != old.parameters:
+        errors.forbidden("parameters", "updates to parameters are forbidden.")
+
+
+def check_csi_node(errors: FieldErrors, csi_node: CSINode) -> None:
+    """Require unique driver names and non-negative limits."""
+    seen: set[str] = set()
+    for index, driver in enumerate(csi_node.spec.drivers):
+        path = f"spec.drivers[{index}]"
+        errors.required_unique(f"{path}.name", driver.name, seen)
+        if driver.allocatable is not None:
+            errors.at_least(f"{path}.allocatable.count", driver.allocatable.count, 0)
+
+
+def check_csi_driver_update(errors: FieldErrors, new: CSIDriver, old: CSIDriver) -> None:
+    """Forbid changes to ``attachRequired``."""
+    errors.unchanged("spec.attachedRequired", new.spec.attach_required, old.spec.attach_required)
+
+
+def check_attachment(errors: FieldErrors, attachment: VolumeAttachment) -> None:
+    """Require a driver, a node and a volume."""
+    spec = attachment.spec
+    errors.present("spec.attacher", spec.attacher)
+    errors.present("spec.nodeName", spec.node_name)
+    if spec.source.persistent_volume_name is None and spec.source.inline_volume_spec is None:
+        errors.required("spec.source", "must specify exactly one of inlineVolumeSpec and persistentVolumeName")

@@ -1,4 +1,4 @@
-"""Rules for pods and for pod specs, in the order in which upstream applies them."""
+"""Rules for pods, pod specs, templates and their selectors, in the order in which upstream applies them."""
 
 from __future__ import annotations
 
@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING, Final
 from ksched.errors import InputError
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, device_indices, gpu_request
 from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.meta import KubeObject, LabelSelector
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.resources import HUGE_PAGES, containers_limits, containers_nano, pod_requests
 from ksched.objects.validation import names
+from ksched.objects.validation.addresses import check_dns_config, check_host_aliases, check_hostname_override
 from ksched.objects.validation.affinity import check_affinity, check_spread_constraints, check_tolerations
 from ksched.objects.validation.containers import (
     PodContext,
@@ -20,9 +23,8 @@ from ksched.objects.validation.containers import (
     check_image,
     check_init_containers,
 )
-from ksched.objects.validation.dns import check_dns_config, check_host_aliases, check_hostname_override
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import check_labels
+from ksched.objects.validation.metadata import check_label_selector, check_labels
 from ksched.objects.validation.pod_annotations import check_pod_annotations, check_profiles_agree
 from ksched.objects.validation.quantities import MAX_AMOUNT, check_overhead, check_pod_resource_name, check_requirements
 from ksched.objects.validation.security import check_host_processes, check_host_users, check_os, check_pod_security
@@ -30,7 +32,7 @@ from ksched.objects.validation.values import MAX_INT32, check
 from ksched.objects.validation.volumes import check_volumes
 
 if TYPE_CHECKING:
-    from ksched.objects.core.pod import Container, Pod, PodResourceClaim, PodSchedulingGate, PodSpec
+    from ksched.objects.core.pod import Container, Pod, PodResourceClaim, PodSchedulingGate, PodSpec, PodTemplateSpec
 
 _DNS_POLICIES: Final = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 
@@ -126,21 +128,15 @@ def check_pod_spec(errors: FieldErrors, path: str, spec: PodSpec) -> None:
 
 def _check_names(errors: FieldErrors, path: str, spec: PodSpec) -> None:
     """Validate object references, host names and the fields that upstream checks between them."""
-    for field, name in (("serviceAccountName", spec.service_account_name), ("nodeName", spec.node_name)):
-        if name:
-            check(errors, f"{path}.{field}", name, names.dns_subdomain)
+    check(errors, f"{path}.serviceAccountName", spec.service_account_name or None, names.dns_subdomain)
+    check(errors, f"{path}.nodeName", spec.node_name or None, names.dns_subdomain)
     errors.within(f"{path}.activeDeadlineSeconds", spec.active_deadline_seconds, 1, MAX_INT32)
-    for field, name in (("hostname", spec.hostname), ("subdomain", spec.subdomain)):
-        if name:
-            check(errors, f"{path}.{field}", name, names.dns_label)
+    check(errors, f"{path}.hostname", spec.hostname or None, names.dns_label)
+    check(errors, f"{path}.subdomain", spec.subdomain or None, names.dns_label)
     check_tolerations(errors, f"{path}.tolerations", spec.tolerations)
     check_host_aliases(errors, f"{path}.hostAliases", spec.host_aliases)
-    for field, name in (
-        ("priorityClassName", spec.priority_class_name),
-        ("runtimeClassName", spec.runtime_class_name),
-    ):
-        if name:
-            check(errors, f"{path}.{field}", name, names.dns_subdomain)
+    check(errors, f"{path}.priorityClassName", spec.priority_class_name or None, names.dns_subdomain)
+    check(errors, f"{path}.runtimeClassName", spec.runtime_class_name or None, names.dns_subdomain)
 
 
 def _check_resource_claims(errors: FieldErrors, path: str, claims: tuple[PodResourceClaim, ...]) -> None:
@@ -160,9 +156,8 @@ def _check_resource_claims(errors: FieldErrors, path: str, claims: tuple[PodReso
             errors.invalid(at, claim, detail)
         if existing is None and template is None:
             errors.invalid(at, claim, "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`")
-        for field, name in (("resourceClaimName", existing), ("resourceClaimTemplateName", template)):
-            if name is not None:
-                check(errors, f"{at}.{field}", name, names.dns_subdomain)
+        check(errors, f"{at}.resourceClaimName", existing, names.dns_subdomain)
+        check(errors, f"{at}.resourceClaimTemplateName", template, names.dns_subdomain)
 
 
 def _check_scheduling_gates(errors: FieldErrors, path: str, gates: tuple[PodSchedulingGate, ...]) -> None:
@@ -170,9 +165,7 @@ def _check_scheduling_gates(errors: FieldErrors, path: str, gates: tuple[PodSche
     for index, gate in enumerate(gates):
         name = gate.name or ""
         check(errors, f"{path}[{index}]", name, names.qualified_name)
-        if name in seen:
-            errors.duplicate(f"{path}[{index}]", name)
-        seen.add(name)
+        errors.unique(f"{path}[{index}]", name, seen)
 
 
 def _check_host_network(errors: FieldErrors, path: str, spec: PodSpec) -> None:
@@ -242,3 +235,60 @@ def _check_total(errors: FieldErrors, path: str, spec: PodSpec) -> None:
         gpu_request(spec)
     except InputError as error:
         errors.forbidden(f"{path}.containers", error.message)
+
+
+def check_template(errors: FieldErrors, path: str, template: PodTemplateSpec) -> None:
+    """Validate any pod template."""
+    annotations = template.metadata.annotations
+    check_labels(errors, f"{path}.labels", template.metadata.labels)
+    if annotations:
+        check_pod_annotations(errors, f"{path}.annotations", annotations, template.spec)
+    check_pod_spec(errors, f"{path}.spec", template.spec)
+    if annotations:
+        check_profiles_agree(errors, f"{path}.spec", annotations, template.spec)
+    if template.spec.ephemeral_containers:
+        errors.forbidden(f"{path}.spec.ephemeralContainers", "ephemeral containers not allowed in pod template")
+
+
+def check_lasting(errors: FieldErrors, path: str, template: PodTemplateSpec, kind: str) -> None:
+    """Require the restart policy Always and no deadline."""
+    policy = template.spec.restart_policy or ""
+    if policy != "Always":
+        errors.unsupported(f"{path}.spec.restartPolicy", policy, ("Always",))
+    if template.spec.active_deadline_seconds is not None:
+        errors.forbidden(f"{path}.spec.activeDeadlineSeconds", f"activeDeadlineSeconds in {kind} is not Supported")
+
+
+def check_selector(errors: FieldErrors, path: str, selector: LabelSelector, kind: str) -> bool:
+    """Validate a controller's selector, which must not be empty. Return whether it is well-formed."""
+    before = len(errors)
+    check_label_selector(errors, path, selector)
+    valid = len(errors) == before
+    if not selector.match_labels and not selector.match_expressions:
+        errors.invalid(path, {}, f"empty selector is invalid for {kind}")
+    return valid
+
+
+def check_selected(
+    errors: FieldErrors, path: str, selector: LabelSelector | dict[str, str] | None, template: PodTemplateSpec
+) -> None:
+    """Require the selector to match the template's labels. A missing selector matches nothing."""
+    meta = template.metadata
+    if not LabelSelectorMatcher(selector).matches(meta.labels):
+        labels = dict(sorted(meta.labels.items())) if "labels" in meta.model_fields_set else None
+        errors.invalid(f"{path}.metadata.labels", labels, "`selector` does not match template `labels`")
+
+
+def as_written(selector: LabelSelector | None) -> dict[str, object] | None:
+    """Return a selector without its empty fields, as messages show it."""
+    if selector is None:
+        return None
+    labels = dict(sorted(selector.match_labels.items()))
+    expressions = [requirement.to_dict() for requirement in selector.match_expressions]
+    parts: dict[str, object] = {"matchLabels": labels, "matchExpressions": expressions}
+    return {name: part for name, part in parts.items() if part}
+
+
+def is_new(obj: KubeObject) -> bool:
+    """Return whether the object is being created, and so has no resourceVersion."""
+    return not obj.metadata.resource_version

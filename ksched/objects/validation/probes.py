@@ -14,7 +14,7 @@ from ksched.objects.core.settings import (
     TCPSocketAction,
 )
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.values import check, check_port, http_header, read
+from ksched.objects.validation.values import check, check_not_negative, check_port, http_header, read
 
 if TYPE_CHECKING:
     from ksched.objects.core.pod import Container, GRPCAction, Probe
@@ -40,14 +40,8 @@ def check_probes(errors: FieldErrors, path: str, container: Container) -> None:
 def _check_probe(errors: FieldErrors, path: str, probe: Probe) -> None:
     handlers = {"exec": probe.exec, "httpGet": probe.http_get, "tcpSocket": probe.tcp_socket, "grpc": probe.grpc}
     _check_handlers(errors, path, handlers, None)
-    for field, value in (
-        ("initialDelaySeconds", probe.initial_delay_seconds),
-        ("timeoutSeconds", probe.timeout_seconds),
-        ("periodSeconds", probe.period_seconds),
-        ("successThreshold", probe.success_threshold),
-        ("failureThreshold", probe.failure_threshold),
-    ):
-        errors.at_least(f"{path}.{field}", value, 0)
+    check_not_negative(errors, path, probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
+    check_not_negative(errors, path, probe, "success_threshold", "failure_threshold")
     seconds = probe.termination_grace_period_seconds
     if seconds is not None and seconds <= 0:
         errors.invalid(f"{path}.terminationGracePeriodSeconds", seconds, "must be greater than 0")

@@ -76,10 +76,7 @@ def check_pod_security(errors: FieldErrors, path: str, spec: PodSpec) -> None:
 def _check_seccomp(errors: FieldErrors, path: str, profile: SecurityProfile | None) -> None:
     if profile is None:
         return
-    if not profile.type:
-        errors.required(f"{path}.type", "type is required when seccompProfile is set")
-    else:
-        errors.one_of(f"{path}.type", profile.type, _PROFILES)
+    errors.required_one_of(f"{path}.type", profile.type, _PROFILES, "type is required when seccompProfile is set")
     if profile.type != "Localhost":
         if profile.localhost_profile is not None:
             errors.invalid(f"{path}.localhostProfile", profile, "can only be set when seccomp type is Localhost")
@@ -258,8 +255,7 @@ _DOMAIN: Final = re.compile(rf'[^\\/:*?"<>|.][^\\/:*?"<>|]{{0,14}}|{_DNS_LABEL}(
 def _check_windows_options(errors: FieldErrors, path: str, options: WindowsSecurityContextOptions | None) -> None:
     if options is None:
         return
-    if options.gmsa_credential_spec_name is not None:
-        check(errors, f"{path}.gmsaCredentialSpecName", options.gmsa_credential_spec_name, names.dns_subdomain)
+    check(errors, f"{path}.gmsaCredentialSpecName", options.gmsa_credential_spec_name, names.dns_subdomain)
     spec = options.gmsa_credential_spec
     if spec == "":
         errors.invalid(f"{path}.gmsaCredentialSpec", spec, "gmsaCredentialSpec cannot be an empty string")

@@ -1,4 +1,4 @@
-"""Rules for Services (pkg/apis/core/validation: validateService, ValidateServiceUpdate)."""
+"""Rules for Services and EndpointSlices (pkg/apis/core/validation, pkg/apis/discovery/validation)."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from ksched.objects.core.service_updates import (
 )
 from ksched.objects.validation import names
 from ksched.objects.validation.addresses import check_endpoint_ip, check_network
-from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.metadata import IMMUTABLE, check_labels
+from ksched.objects.validation.field_errors import IMMUTABLE, FieldErrors
+from ksched.objects.validation.metadata import check_labels
 from ksched.objects.validation.values import PROTOCOLS, check, check_port, check_required
 
 if TYPE_CHECKING:
-    from ksched.objects.core.networking import Service, ServicePort, ServiceSpec
+    from ksched.objects.core.networking import Endpoint, EndpointSlice, Service, ServicePort, ServiceSpec
 
 _TYPES: Final = (CLUSTER_IP, EXTERNAL_NAME, LOAD_BALANCER, NODE_PORT)
 _POLICIES: Final = ("Cluster", "Local")
@@ -77,16 +77,13 @@ def _check_external_name(errors: FieldErrors, spec: ServiceSpec) -> None:
 def _check_port(errors: FieldErrors, path: str, port: ServicePort, taken: set[str], *, needs_name: bool) -> None:
     if port.name:
         check(errors, f"{path}.name", port.name, names.dns_label)
-        if port.name in taken:
-            errors.duplicate(f"{path}.name", port.name)
-        taken.add(port.name)
+        errors.unique(f"{path}.name", port.name, taken)
     elif needs_name:
         errors.required(f"{path}.name")
     errors.within(f"{path}.port", port.port or 0, 1, 65535)
     errors.one_of(f"{path}.protocol", port.protocol, PROTOCOLS)
     check_port(errors, f"{path}.targetPort", port.target_port)
-    if port.app_protocol is not None:
-        check(errors, f"{path}.appProtocol", port.app_protocol, names.qualified_name)
+    check(errors, f"{path}.appProtocol", port.app_protocol, names.qualified_name)
 
 
 def _check_affinity(errors: FieldErrors, spec: ServiceSpec) -> None:
@@ -242,3 +239,78 @@ def _check_kept_families(errors: FieldErrors, new: ServiceSpec, old: ServiceSpec
     if len(before) > len(families) == 1 and new.ip_family_policy != "SingleStack":
         why = "must be set to 'SingleStack' when releasing the secondary ipFamily"
         errors.invalid("spec.ipFamilyPolicy", new.ip_family_policy, why)
+
+
+_ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
+_MAX_ENDPOINTS: Final = 1000
+_MAX_ADDRESSES: Final = 100
+_MAX_PORTS: Final = 20000
+_MAX_HINTS: Final = 8
+
+
+def check_endpoint_slice(errors: FieldErrors, endpoints: EndpointSlice) -> None:
+    """Validate the address type, ports and endpoints of a slice."""
+    errors.required_one_of("addressType", endpoints.address_type, _ADDRESS_TYPES)
+    _check_slice_ports(errors, endpoints)
+    if not errors.at_most("endpoints", endpoints.endpoints, _MAX_ENDPOINTS):
+        return
+    for index, endpoint in enumerate(endpoints.endpoints):
+        _check_endpoint(errors, f"endpoints[{index}]", endpoint, endpoints.address_type or "")
+
+
+def _check_slice_ports(errors: FieldErrors, endpoints: EndpointSlice) -> None:
+    if not errors.at_most("ports", endpoints.ports, _MAX_PORTS):
+        return
+    seen: set[str] = set()
+    for index, port in enumerate(endpoints.ports):
+        path, name = f"ports[{index}]", port.name or ""
+        check(errors, f"{path}.name", name or None, names.dns_label)
+        errors.unique(f"{path}.name", name, seen)
+        errors.one_of(f"{path}.protocol", port.protocol, PROTOCOLS)
+        check(errors, f"{path}.appProtocol", port.app_protocol, names.qualified_name)
+
+
+def _check_endpoint(errors: FieldErrors, path: str, endpoint: Endpoint, address_type: str) -> None:
+    addresses = endpoint.addresses
+    if not addresses:
+        errors.required(f"{path}.addresses", "must contain at least 1 address")
+    errors.at_most(f"{path}.addresses", addresses, _MAX_ADDRESSES)
+    for index, address in enumerate(addresses):
+        _check_address(errors, f"{path}.addresses", index, address, address_type)
+    check(errors, f"{path}.nodeName", endpoint.node_name, names.dns_subdomain)
+    check_labels(errors, f"{path}.deprecatedTopology", endpoint.deprecated_topology)
+    check(errors, f"{path}.hostname", endpoint.hostname, names.dns_label)
+    if endpoint.hints is not None:
+        _check_zones(errors, f"{path}.hints.forZones", [zone.name or "" for zone in endpoint.hints.for_zones])
+
+
+def _check_address(errors: FieldErrors, path: str, index: int, address: str, address_type: str) -> None:
+    at = f"{path}[{index}]"
+    if address_type == "FQDN":
+        _check_domain(errors, at, address)
+    elif address_type in ("IPv4", "IPv6"):
+        if (problems := names.ip_address(address)) is not None:
+            errors.invalid(at, address, problems)
+            return
+        if ("IPv6" if ":" in address else "IPv4") != address_type:
+            errors.invalid(path, address, f"must be an {address_type} address")
+        check_endpoint_ip(errors, at, address)
+
+
+def _check_domain(errors: FieldErrors, path: str, domain: str) -> None:
+    name = domain.removesuffix(".")
+    if not domain:
+        errors.required(path)
+    elif (problems := names.dns_subdomain(name)) is not None:
+        errors.invalid(path, name, ",".join(problems))
+    elif "." not in name:
+        errors.invalid(path, name, "should be a domain with at least two segments separated by dots")
+
+
+def _check_zones(errors: FieldErrors, path: str, zones: list[str]) -> None:
+    if not errors.at_most(path, zones, _MAX_HINTS):
+        return
+    for index, zone in enumerate(zones):
+        if zone in zones[:index]:
+            errors.duplicate(f"{path}[{index}].name", zone)
+        check(errors, f"{path}[{index}].name", zone, names.label_value)

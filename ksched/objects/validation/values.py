@@ -8,11 +8,12 @@ from typing import Any, Final, TypeVar
 
 from pydantic import ValidationError
 
-from ksched.objects.machinery.base import KubeModel
+from ksched.objects.machinery.base import KubeModel, camel
 from ksched.objects.validation import names
 from ksched.objects.validation.field_errors import FieldError, FieldErrors
 
 _M = TypeVar("_M", bound=KubeModel)
+NameRule = Callable[[str], names.Problems | None]
 
 MAX_INT32: Final = 2**31 - 1
 FILE_MODES: Final = 0o777
@@ -36,20 +37,28 @@ def read(errors: FieldErrors, path: str, model: type[_M], value: Any) -> _M | No
         return None
 
 
-def check(errors: FieldErrors, path: str, value: str, rule: Callable[[str], names.Problems | None]) -> None:
-    """Apply a string rule from :mod:`names` or this module."""
-    if (problems := rule(value)) is not None:
+def parsed(model: type[_M], rule: Callable[[FieldErrors, str, _M], None]) -> Callable[[FieldErrors, str, Any], None]:
+    """Turn a rule for ``model`` into one for the raw setting."""
+
+    def check_raw(errors: FieldErrors, path: str, written: Any) -> None:
+        if (value := read(errors, path, model, written)) is not None:
+            rule(errors, path, value)
+
+    return check_raw
+
+
+def check(errors: FieldErrors, path: str, value: str | None, rule: NameRule) -> None:
+    """Apply a string rule from :mod:`names` or this module to ``value``, if set."""
+    if value is not None and (problems := rule(value)) is not None:
         errors.invalid(path, value, problems)
 
 
-def check_required(
-    errors: FieldErrors, path: str, value: str | None, rule: Callable[[str], names.Problems | None]
-) -> None:
+def check_required(errors: FieldErrors, path: str, value: str | None, rule: NameRule, detail: str = "") -> None:
     """Require a string, and apply a rule to it."""
     if value:
         check(errors, path, value, rule)
     else:
-        errors.required(path)
+        errors.required(path, detail)
 
 
 def check_count(errors: FieldErrors, path: str, value: int | None) -> None:
@@ -58,6 +67,12 @@ def check_count(errors: FieldErrors, path: str, value: int | None) -> None:
         errors.invalid(path, value, f"must be less than or equal to {MAX_INT32}")
     else:
         errors.at_least(path, value, 0)
+
+
+def check_not_negative(errors: FieldErrors, path: str, owner: KubeModel, *attributes: str) -> None:
+    """Reject negative values of the given attributes."""
+    for name in attributes:
+        errors.at_least(f"{path}.{camel(name)}", getattr(owner, name), 0)
 
 
 def check_id(errors: FieldErrors, path: str, value: int | None) -> None:

@@ -33,6 +33,7 @@ from ksched.objects.validation.values import (
     check_no_backsteps,
     check_relative,
     check_required,
+    parsed,
     read,
 )
 
@@ -98,9 +99,8 @@ def _check_source(errors: FieldErrors, path: str, volume: Volume) -> None:
     errors.present(path, found, "must specify a volume type")
 
 
-def _empty_dir(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, EmptyDirVolumeSource, written)
-    if source is not None and source.size_limit is not None and source.size_limit.nano < 0:
+def _empty_dir(errors: FieldErrors, path: str, source: EmptyDirVolumeSource) -> None:
+    if source.size_limit is not None and source.size_limit.nano < 0:
         errors.forbidden(f"{path}.sizeLimit", "SizeLimit field must be a valid resource quantity")
 
 
@@ -116,11 +116,9 @@ def check_host_path(errors: FieldErrors, path: str, written: Any) -> None:
     errors.one_of(f"{path}.type", source.type, _HOST_PATH_TYPES)
 
 
-def _git_repo(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, GitRepoVolumeSource, written)
-    if source is not None:
-        errors.present(f"{path}.repository", source.repository)
-        check_relative(errors, f"{path}.directory", source.directory or "")
+def _git_repo(errors: FieldErrors, path: str, source: GitRepoVolumeSource) -> None:
+    errors.present(f"{path}.repository", source.repository)
+    check_relative(errors, f"{path}.directory", source.directory or "")
 
 
 def _check_partition(
@@ -141,18 +139,14 @@ def _aws_elastic_block_store(errors: FieldErrors, path: str, source: AWSElasticB
     _check_partition(errors, path, source)
 
 
-def _secret(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, SecretVolumeSource, written)
-    if source is not None:
-        errors.present(f"{path}.secretName", source.secret_name)
-        _check_files(errors, path, source.default_mode, source.items)
+def _secret(errors: FieldErrors, path: str, source: SecretVolumeSource) -> None:
+    errors.present(f"{path}.secretName", source.secret_name)
+    _check_files(errors, path, source.default_mode, source.items)
 
 
-def _config_map(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, ConfigMapVolumeSource, written)
-    if source is not None:
-        errors.present(f"{path}.name", source.name)
-        _check_files(errors, path, source.default_mode, source.items)
+def _config_map(errors: FieldErrors, path: str, source: ConfigMapVolumeSource) -> None:
+    errors.present(f"{path}.name", source.name)
+    _check_files(errors, path, source.default_mode, source.items)
 
 
 def _check_files(errors: FieldErrors, path: str, mode: int | None, items: tuple[KeyToPath, ...]) -> None:
@@ -205,12 +199,10 @@ def _rbd(errors: FieldErrors, path: str, source: RBDVolumeSource) -> None:
     errors.present(f"{path}.image", source.image)
 
 
-def _downward_api(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, DownwardAPIVolumeSource, written)
-    if source is not None:
-        check_mode(errors, f"{path}.defaultMode", source.default_mode)
-        for file in source.items:
-            _check_pod_file(errors, path, file)
+def _downward_api(errors: FieldErrors, path: str, source: DownwardAPIVolumeSource) -> None:
+    check_mode(errors, f"{path}.defaultMode", source.default_mode)
+    for file in source.items:
+        _check_pod_file(errors, path, file)
 
 
 def _check_pod_file(errors: FieldErrors, path: str, file: DownwardAPIVolumeFile) -> None:
@@ -228,10 +220,7 @@ def _check_pod_file(errors: FieldErrors, path: str, file: DownwardAPIVolumeFile)
     check_mode(errors, f"{path}.mode", file.mode)
 
 
-def _fc(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, FCVolumeSource, written)
-    if source is None:
-        return
+def _fc(errors: FieldErrors, path: str, source: FCVolumeSource) -> None:
     if not source.target_wwns and not source.wwids:
         errors.required(f"{path}.targetWWNs", "must specify either targetWWNs or wwids, but not both")
     if source.target_wwns and source.wwids:
@@ -243,10 +232,7 @@ def _fc(errors: FieldErrors, path: str, written: Any) -> None:
         errors.within(f"{path}.lun", source.lun, 0, 255)
 
 
-def _flex_volume(errors: FieldErrors, path: str, written: Any) -> None:
-    source = read(errors, path, FlexVolumeSource, written)
-    if source is None:
-        return
+def _flex_volume(errors: FieldErrors, path: str, source: FlexVolumeSource) -> None:
     errors.present(f"{path}.driver", source.driver)
     for key in source.options:
         if f".{key.partition('/')[0].lower()}".endswith((".kubernetes.io", ".k8s.io")):
@@ -312,10 +298,7 @@ def _having(*required: str) -> Callable[[FieldErrors, str, Any], None]:
 # --- several sources in one directory -------------------------------------------------------------------------------
 
 
-def _projected(errors: FieldErrors, path: str, written: Any) -> None:
-    volume = read(errors, path, ProjectedVolumeSource, written)
-    if volume is None:
-        return
+def _projected(errors: FieldErrors, path: str, volume: ProjectedVolumeSource) -> None:
     check_mode(errors, f"{path}.defaultMode", volume.default_mode)
     taken: set[str] = set()
 
@@ -349,19 +332,17 @@ def _check_token(errors: FieldErrors, path: str, at: str, token: ServiceAccountT
         errors.invalid(f"{at}.expirationSeconds", seconds, "may not specify a duration less than 10 minutes")
     if seconds is not None and seconds > 2**32:
         errors.invalid(f"{at}.expirationSeconds", seconds, "may not specify a duration larger than 2^32 seconds")
-    if not token.path:
-        errors.required(f"{path}.path")
-    else:
-        check_file_name(errors, f"{path}.path", token.path)
+    errors.present(f"{path}.path", token.path)
+    check_file_name(errors, f"{path}.path", token.path or "")
 
 
 _RULES: Final[dict[str, Callable[[FieldErrors, str, Any], None]]] = {
-    "empty_dir": _empty_dir,
+    "empty_dir": parsed(EmptyDirVolumeSource, _empty_dir),
     "host_path": check_host_path,
-    "git_repo": _git_repo,
+    "git_repo": parsed(GitRepoVolumeSource, _git_repo),
     "gce_persistent_disk": _gce_persistent_disk,
     "aws_elastic_block_store": _aws_elastic_block_store,
-    "secret": _secret,
+    "secret": parsed(SecretVolumeSource, _secret),
     "nfs": check_nfs,
     "iscsi": _iscsi,
     "glusterfs": _having("endpoints", "path"),
@@ -371,17 +352,17 @@ _RULES: Final[dict[str, Callable[[FieldErrors, str, Any], None]]] = {
     "cinder": _having("volumeID"),
     "cephfs": _having("monitors"),
     "quobyte": _having("registry", "volume"),
-    "downward_api": _downward_api,
-    "fc": _fc,
-    "flex_volume": _flex_volume,
-    "config_map": _config_map,
+    "downward_api": parsed(DownwardAPIVolumeSource, _downward_api),
+    "fc": parsed(FCVolumeSource, _fc),
+    "flex_volume": parsed(FlexVolumeSource, _flex_volume),
+    "config_map": parsed(ConfigMapVolumeSource, _config_map),
     "azure_file": _having("secretName", "shareName"),
     "vsphere_volume": _having("volumePath"),
     "photon_persistent_disk": _having("pdID"),
     "portworx_volume": _having("volumeID"),
     "azure_disk": _azure_disk,
     "storageos": _having("volumeName"),
-    "projected": _projected,
+    "projected": parsed(ProjectedVolumeSource, _projected),
     "scale_io": _having("gateway", "system", "volumeName"),
     "csi": _csi,
     "ephemeral": _ephemeral,

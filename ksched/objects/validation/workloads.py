@@ -11,7 +11,7 @@ from ksched.objects.validation.claims import check_claim_spec
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.internal import internal
 from ksched.objects.validation.metadata import check_label_selector
-from ksched.objects.validation.templates import (
+from ksched.objects.validation.pods import (
     as_written,
     check_lasting,
     check_selected,
@@ -19,7 +19,7 @@ from ksched.objects.validation.templates import (
     check_template,
     is_new,
 )
-from ksched.objects.validation.values import check, check_count
+from ksched.objects.validation.values import check, check_count, check_not_negative
 
 if TYPE_CHECKING:
     from ksched.objects.apis.apps import (
@@ -156,8 +156,7 @@ def _check_stateful_set_strategy(errors: FieldErrors, path: str, strategy: Updat
 def check_daemon_set(errors: FieldErrors, spec: DaemonSetSpec) -> None:
     """Validate the spec of a DaemonSet."""
     selector, before = spec.selector, len(errors)
-    if selector is not None:
-        check_label_selector(errors, "spec.selector", selector)
+    check_label_selector(errors, "spec.selector", selector)
     if len(errors) == before:
         check_selected(errors, _PATH, selector, spec.template)
     if selector is not None and not selector.match_labels and not selector.match_expressions:
@@ -233,8 +232,7 @@ class StatusRules:
     def __call__(self, errors: FieldErrors, new: Any, old: Any) -> None:
         """Validate a status update."""
         status = new.status
-        for name in self.counts:
-            errors.at_least(f"status.{camel(name)}", getattr(status, name), 0)
+        check_not_negative(errors, "status", status, *self.counts)
         for name in self.parts:
             value = getattr(status, name) or 0
             if value > (status.replicas or 0):

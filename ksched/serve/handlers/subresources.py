@@ -62,9 +62,9 @@ class Subresources:
             scale = wanted(scale_of(served, current))
             replicas = (scale.get("spec") or {}).get("replicas") or 0
             if replicas < 0:
-                violated = FieldErrors()
-                violated.invalid("spec.replicas", replicas, "must be greater than or equal to 0")
-                raise errors.invalid("Scale.autoscaling", name, violated)
+                raise errors.invalid_value(
+                    "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
+                )
             meta = scale.get("metadata") or {}
             given = current.metadata.replaced(resource_version=meta.get("resourceVersion"), uid=meta.get("uid"))
             api.check_preconditions(current.replaced(metadata=given), current)

@@ -8,7 +8,6 @@ from typing import Any
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.errors import ApiError, bad_request
-from ksched.objects.validation.field_errors import FieldErrors
 from ksched.serve.codecs.bodies import read_object, unregistered
 from ksched.serve.codecs.decoding import Decoded, Duplicates, GoError, conversion_error, decode, parse_json
 from ksched.serve.codecs.go_text import shown, syntax_error
@@ -99,10 +98,8 @@ class Patch:
         return (self._form == STRATEGIC_PATCH and conversion_error(found, go_type)) or str(error)
 
     def _invalid(self, found: Any, why: str) -> ApiError:
-        violated = FieldErrors()
         text = shown(self.value) if self._form == STRATEGIC_PATCH else json.dumps(found, separators=(",", ":"))
-        violated.invalid("patch", text, why)
-        return errors.invalid("", "", violated)
+        return errors.invalid_value("", "", "patch", text, why)
 
 
 def _duplicates(value: Any, path: str) -> Iterator[str]:

@@ -14,7 +14,7 @@ from ksched.cluster.controllers.jobs.failures import FAIL_INDEX, IGNORE, Failure
 from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import Container, EnvVar, Pod, PodSpec
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.validation.indexes import valid_intervals
+from ksched.objects.validation.jobs import valid_intervals
 from ksched.objects.wellknown import COMPLETION_INDEX
 
 

@@ -7,7 +7,7 @@ from ksched.objects.apis.batch import JOB, JobStatus
 from ksched.objects.kinds import violations
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.job_status import check_job_status
+from ksched.objects.validation.job_updates import check_job_status
 
 POD = {"containers": [{"name": "c", "image": "i"}], "restartPolicy": "Never"}
 LABELS = ("batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name", "controller-uid", "job-name")

@@ -4,7 +4,7 @@ import pytest
 
 from ksched.objects import parse
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.pod_parts import check_ephemeral_update, check_resize
+from ksched.objects.validation.pod_updates import check_ephemeral_update, check_resize
 
 BURSTABLE = ("Burstable", "Burstable")
 
