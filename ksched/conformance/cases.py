@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import gzip
 import json
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -66,11 +66,11 @@ def read_cases(path: Path) -> Iterator[dict[str, Any]]:
 class CaseScheduler:
     """The framework of a case's profile over a table of its cluster.
 
-    ``without`` names plugins to leave out, ``kubernetes`` the version that is asked.
+    ``kubernetes`` is the version that is asked.
     """
 
-    def __init__(self, case: Case, *, without: Collection[str] = (), kubernetes: str | None = None) -> None:
-        profile = _profile(case.get("profile") or {}, without)
+    def __init__(self, case: Case, *, kubernetes: str | None = None) -> None:
+        profile = dict(case.get("profile") or {})
         configuration = load_configuration(
             {"profiles": [profile]}, where=f"case {case.get('id')}: profile", kubernetes=kubernetes
         )
@@ -179,28 +179,15 @@ class CaseScheduler:
         return {enabled.plugin.name: enabled.weight for enabled in sorted(points, key=lambda e: e.plugin.name)}
 
 
-def evaluate_case(case: Case, *, without: Collection[str] = (), kubernetes: str | None = None) -> dict[str, Any]:
-    """Evaluate a single decision, in the form of ``expect``.
-
-    ``without`` names plugins of the profile that are left out, as if it disabled them.
-    """
-    return {"id": case.get("id"), **CaseScheduler(case, without=without, kubernetes=kubernetes).answer(case["pod"])}
+def evaluate_case(case: Case, *, kubernetes: str | None = None) -> dict[str, Any]:
+    """Evaluate a single decision, in the form of ``expect``."""
+    return {"id": case.get("id"), **CaseScheduler(case, kubernetes=kubernetes).answer(case["pod"])}
 
 
-def evaluate_trajectory(
-    case: Case,
-    nodes: Sequence[str | None] | None = None,
-    *,
-    without: Collection[str] = (),
-    kubernetes: str | None = None,
-) -> Iterator[dict[str, Any]]:
-    """Return one answer per pod of ``case["sequence"]``, in the form of ``expect["steps"]``.
-
-    ``nodes`` says where each pod is put for the later steps (the reference's choice, to localise an error); by default
-    it is put where this answer says.
-    """
-    scheduler = CaseScheduler(case, without=without, kubernetes=kubernetes)
-    for number, manifest in enumerate(case["sequence"]):
+def evaluate_trajectory(case: Case, *, kubernetes: str | None = None) -> Iterator[dict[str, Any]]:
+    """Place the pods of ``case["sequence"]`` in turn, and yield the answers in the form of ``expect["steps"]``."""
+    scheduler = CaseScheduler(case, kubernetes=kubernetes)
+    for manifest in case["sequence"]:
         pod = scheduler.pod(manifest)
         decision = scheduler.framework.schedule(pod, top=scheduler.table.n)
         step: dict[str, Any] = {"pod": pod.name, "feasible": decision.feasible, "best": [], "node": decision.node}
@@ -208,31 +195,14 @@ def evaluate_trajectory(
             step["best"] = sorted(c.node for c in decision.top if c.total == decision.score)
             step["total"] = decision.score
         yield step
-        node = decision.node if nodes is None else nodes[number]
-        if node is not None:
-            scheduler.place(pod, node)
+        if decision.node is not None:
+            scheduler.place(pod, decision.node)
 
 
 def _object(kind: str, manifest: Mapping[str, Any], cls: type[Any]) -> Any:
     parsed = default(parse({**manifest, "apiVersion": KINDS[kind].API_VERSION, "kind": kind}, where=kind))
     assert isinstance(parsed, cls)
     return parsed
-
-
-def _profile(profile: Mapping[str, Any], without: Collection[str]) -> dict[str, Any]:
-    """Build the profile without the plugins in ``without``."""
-    kept = dict(profile)
-    if "pluginConfig" in kept:
-        kept["pluginConfig"] = [entry for entry in kept["pluginConfig"] if entry["name"] not in without]
-    if "plugins" in kept:
-        kept["plugins"] = {
-            point: {
-                change: [entry for entry in entries if entry["name"] not in without]
-                for change, entries in changes.items()
-            }
-            for point, changes in kept["plugins"].items()
-        }
-    return kept
 
 
 def _pre_filter(explanation: Explanation) -> dict[str, Any]:

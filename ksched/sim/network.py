@@ -9,7 +9,7 @@ new endpoint, or more traffic on one link, shifts no draw on another; and what c
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from pydantic import Field
@@ -150,9 +150,6 @@ class Network:
             return False
         return all(link.open and link.quality is self.default for link in self._links.values())
 
-    def is_open(self, source: str, target: str) -> bool:
-        return self._link(source, target).open
-
     def typical_delay(self, source: str, target: str) -> int:
         """Return the median time from ``source`` to ``target``, in ns."""
         return self._link(source, target).quality.delay.typical
@@ -181,10 +178,6 @@ class Network:
                     for source in group:
                         for target in other:
                             self.cut(source, target)
-
-    def isolate(self, endpoint: str, others: Iterable[str]) -> None:
-        """Cut ``endpoint`` off from ``others``, both ways."""
-        self.partition([endpoint], [other for other in others if other != endpoint])
 
     def heal(self) -> None:
         """Open every link and make it of the default quality again."""

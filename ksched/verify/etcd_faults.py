@@ -20,17 +20,14 @@ class FaultInjector:
     It also observes roles, to crash members during elections, when bugs are most likely to show.
     """
 
-    def __init__(
-        self, kernel: Kernel, etcd: Etcd, rng: np.random.Generator, mean_pause: int, *, new_members: float = 0.25
-    ) -> None:
-        """Start injecting faults; ``new_members`` is the probability that the history has membership changes."""
+    def __init__(self, kernel: Kernel, etcd: Etcd, rng: np.random.Generator, mean_pause: int) -> None:
         self.events = 0
         self._kernel = kernel
         self._etcd = etcd
         self._rng = rng
         self._mean_pause = mean_pause
-        # Only in some histories: more members make the worst interleavings rarer.
-        self._kinds = self._KINDS + ((FaultInjector._add, FaultInjector._remove) if rng.random() < new_members else ())
+        # Members come and go only in some histories: more members make the worst interleavings rarer.
+        self._kinds = self._KINDS + ((FaultInjector._add, FaultInjector._remove) if rng.random() < 0.25 else ())
         self._active = True
         etcd.group.observers.append(self)
         self._schedule_next()

@@ -114,21 +114,13 @@ class _History:
 
 
 def check_end(etcd: Etcd, invariants: Invariants, calls: list[ClientCall], watched: list[Watched]) -> None:
-    """Check members and clients after recovery; raise Violation on failure."""
+    """Check members, and client observations against the applied log, after recovery; raise Violation on failure."""
     invariants.check_logs(etcd.group.members.values())
     invariants.check_states(etcd.group.members.values())
     leader = etcd.group.leader()
+    # A removed member need not have every entry.
     voters = leader.node.raft.tracker.configuration.voters if leader is not None else frozenset[int]()
-    check_history(calls, watched, invariants.entries, voters)
-
-
-def check_history(
-    calls: list[ClientCall], watched: list[Watched], entries: list[object], voters: frozenset[int]
-) -> None:
-    """Check client observations against each other and the applied log; raise Violation on failure.
-
-    ``voters`` are the members at the end: a removed one need not have every entry.
-    """
+    entries = invariants.entries
     # The search grows with every request whose outcome is open. Those that were never applied can be left out: if
     # the answers made sense only with one of them, they would still be wrong.
     done = {id(entry.op) for entry in entries if isinstance(entry, Proposal)}

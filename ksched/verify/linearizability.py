@@ -4,12 +4,12 @@ between its call and its return, in an order that a sequential model accepts.
 The search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's cache of visited
 configurations ("Testing for linearizability", 2017): depth first over which pending operation took effect next; a set
 of operations done together with the state they led to is never visited twice. Histories that split into independent
-parts (one per key) are checked part by part, since linearizability is compositional (Herlihy and Wing, 1990).
+parts (one per key) can be checked part by part, since linearizability is compositional (Herlihy and Wing, 1990).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
@@ -88,24 +88,12 @@ class _Event:
             self.after.before = self
 
 
-def is_linearizable(
-    history: Iterable[Operation], model: Model, *, part: Callable[[Any], Hashable] | None = None
-) -> bool:
+def is_linearizable(history: Iterable[Operation], model: Model) -> bool:
     """Return whether ``history`` is linearizable with respect to ``model``.
 
-    ``part`` names the independent part (say the key) a request belongs to; each part starts in the initial state.
     Exponential in the number of operations that overlap, as the problem is (Gibbons and Korach, 1997).
     """
     operations = list(history)
-    if part is None:
-        return _check(operations, model)
-    parts: dict[Hashable, list[Operation]] = {}
-    for operation in operations:
-        parts.setdefault(part(operation.request), []).append(operation)
-    return all(_check(own, model) for own in parts.values())
-
-
-def _check(operations: Sequence[Operation], model: Model) -> bool:
     head = _in_time_order(operations)
     waiting = sum(operation.end is not None for operation in operations)
     state, done = model.initial, 0

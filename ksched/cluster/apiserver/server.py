@@ -67,23 +67,6 @@ class ObjectList(NamedTuple):
     resource_version: str
 
 
-class Page(NamedTuple):
-    """Which part of a list: from the key ``start`` on, so many, as of ``revision`` (0: now)."""
-
-    start: bytes | None = None
-    limit: int = 0
-    revision: int = 0
-
-
-class ObjectPage(NamedTuple):
-    """A part of a list; ``next_key`` is where the next begins, None at the end, and ``remaining`` how many are left."""
-
-    items: list[Any]
-    resource_version: str
-    next_key: bytes | None = None
-    remaining: int = 0
-
-
 class ApiServer:
     """One api-server: etcd behind it, a watch cache per kind."""
 
@@ -201,6 +184,10 @@ class ApiServer:
 
     def list(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
         """An ObjectList read from etcd."""
+        self.list_at(cls, selection, 0, then)
+
+    def list_at(self, cls: type[KubeObject], selection: Selection, revision: int, then: Then) -> None:
+        """An ObjectList as of ``revision`` (0: now); 410 when that is compacted."""
         prefix = self._prefix(cls, selection)
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
@@ -208,9 +195,9 @@ class ApiServer:
                 then(None, _storage_error(error))
                 return
             found = [kv.value for kv in response.kvs if selection.matches(kv.value)]
-            then(ObjectList(found, str(response.revision)), None)
+            then(ObjectList(found, str(revision or response.revision)), None)
 
-        self.etcd.submit(Range(prefix, prefix_end(prefix)), answer)
+        self.etcd.submit(Range(prefix, prefix_end(prefix), revision=revision), answer)
 
     def _prefix(self, cls: type[KubeObject], selection: Selection) -> bytes:
         """How the keys of all objects begin that may be selected."""
@@ -222,30 +209,7 @@ class ApiServer:
     def page_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
         """The whole list from the watch cache, as one page."""
         cacher = self._cacher(cls)
-        then(ObjectPage(cacher.list(selection), str(self.etcd.store.revision)), None)
-
-    def page(self, cls: type[KubeObject], selection: Selection, page: Page, then: Then) -> None:
-        """An ObjectPage read from etcd; 410 when its revision is compacted."""
-        prefix = self._prefix(cls, selection)
-
-        def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
-            if response is None:
-                then(None, _storage_error(error))
-                return
-            found: list[Any] = []
-            last, passed = b"", 0
-            for kv in response.kvs:
-                if page.limit and len(found) == page.limit:
-                    break
-                passed += 1
-                if selection.matches(kv.value):
-                    found.append(kv.value)
-                    last = kv.key
-            version = str(page.revision or response.revision)
-            left = len(response.kvs) - passed
-            then(ObjectPage(found, version, last + b"\0" if left else None, left), None)
-
-        self.etcd.submit(Range(page.start or prefix, prefix_end(prefix), revision=page.revision), answer)
+        then(ObjectList(cacher.list(selection), str(self.etcd.store.revision)), None)
 
     def watch(
         self,

@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from ksched.cluster.apiserver import errors, pod_parts
+from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.deletion import Remove, ready_to_remove
+from ksched.cluster.apiserver.pod_status import qos_class
 from ksched.cluster.apiserver.registry import Resource
+from ksched.objects.core.pod import Container, Pod
 from ksched.objects.kinds import DECLARED, default, violations
 from ksched.objects.machinery.kind import STATUS, Kind
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.pod_updates import check_ephemeral_update
+from ksched.objects.validation.pod_updates import check_ephemeral_update, check_resize
 
 
 def check(obj: KubeObject, old: KubeObject | None = None) -> None:
@@ -86,6 +88,40 @@ def _with_spec(wanted: Any, current: Any) -> Any:
     return current.replaced(spec=wanted.spec)
 
 
+def _resized(wanted: Pod, current: Pod) -> Pod:
+    """``current`` with the resources of ``wanted``; that itself if its containers are others, which is refused."""
+    new, old = wanted.spec, current.spec
+    if _names(new.containers) != _names(old.containers) or _names(new.init_containers) != _names(old.init_containers):
+        return current.replaced(spec=new)
+    spec = old.replaced(
+        containers=_with_resources_of(new.containers, old.containers),
+        init_containers=_with_resources_of(new.init_containers, old.init_containers),
+        resources=new.resources,
+    )
+    return current.replaced(spec=spec)
+
+
+def _check_resized(errors: FieldErrors, new: Pod, old: Pod) -> None:
+    """Adds what a resize must not do."""
+    check_resize(errors, new, old, (qos_class(new.spec), old.status.qos_class or ""))
+
+
+def _with_ephemeral_containers(wanted: Pod, current: Pod) -> Pod:
+    """``current`` with the ephemeral containers of ``wanted``."""
+    return current.replaced(spec=current.spec.replaced(ephemeral_containers=wanted.spec.ephemeral_containers))
+
+
+def _names(containers: tuple[Container, ...]) -> list[str | None]:
+    return [container.name for container in containers]
+
+
+def _with_resources_of(new: tuple[Container, ...], old: tuple[Container, ...]) -> tuple[Container, ...]:
+    return tuple(
+        before.replaced(resources=after.resources, resize_policy=after.resize_policy)
+        for after, before in zip(new, old, strict=True)
+    )
+
+
 def _no_rule(errors: FieldErrors, new: Any, old: Any) -> None:
     """Accept any change; only the resulting object is validated."""
 
@@ -93,9 +129,9 @@ def _no_rule(errors: FieldErrors, new: Any, old: Any) -> None:
 APPROVAL = "approval"
 """The subresource of certificate signing requests that sets conditions of their status."""
 PARTS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[FieldErrors, Any, Any], None]]] = {
-    "ephemeralcontainers": (pod_parts.with_ephemeral_containers, check_ephemeral_update),
+    "ephemeralcontainers": (_with_ephemeral_containers, check_ephemeral_update),
     "finalize": (_with_spec, _no_rule),
-    "resize": (pod_parts.resized, pod_parts.check_resized),
+    "resize": (_resized, _check_resized),
 }
 """Subresources that change part of the spec, with their merge and validation functions."""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 INVALID_ARGUMENT = 3
 NOT_FOUND = 5
 FAILED_PRECONDITION = 9
@@ -21,73 +23,23 @@ class EtcdError(Exception):
         return EtcdError, (self.code, self.message.removeprefix("etcdserver: "))
 
 
-def empty_key() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "key is not provided")
-
-
-def key_not_found() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "key not found")
-
-
-def value_provided() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "value is provided")
-
-
-def lease_provided() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "lease is provided")
-
-
-def too_many_operations() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "too many operations in txn request")
-
-
-def duplicate_key() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "duplicate key given in txn request")
-
-
-def request_too_large() -> EtcdError:
-    return EtcdError(INVALID_ARGUMENT, "request is too large")
-
-
-def compacted() -> EtcdError:
-    return EtcdError(OUT_OF_RANGE, "mvcc: required revision has been compacted")
-
-
-def future_revision() -> EtcdError:
-    return EtcdError(OUT_OF_RANGE, "mvcc: required revision is a future revision")
-
-
-def lease_not_found() -> EtcdError:
-    return EtcdError(NOT_FOUND, "requested lease not found")
-
-
-def lease_exists() -> EtcdError:
-    return EtcdError(FAILED_PRECONDITION, "lease already exists")
-
-
-def lease_ttl_too_large() -> EtcdError:
-    return EtcdError(OUT_OF_RANGE, "too large lease TTL")
-
-
-def timed_out() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "request timed out")
-
-
-def timed_out_after_leader_failure() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "request timed out, possibly due to previous leader failure")
-
-
-def no_leader() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "no leader")
-
-
-def leader_changed() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "leader changed")
-
-
-def server_stopped() -> EtcdError:
-    return EtcdError(UNAVAILABLE, "server stopped")
-
-
-def member_not_found() -> EtcdError:
-    return EtcdError(NOT_FOUND, "member not found")
+empty_key = partial(EtcdError, INVALID_ARGUMENT, "key is not provided")
+key_not_found = partial(EtcdError, INVALID_ARGUMENT, "key not found")
+value_provided = partial(EtcdError, INVALID_ARGUMENT, "value is provided")
+lease_provided = partial(EtcdError, INVALID_ARGUMENT, "lease is provided")
+too_many_operations = partial(EtcdError, INVALID_ARGUMENT, "too many operations in txn request")
+duplicate_key = partial(EtcdError, INVALID_ARGUMENT, "duplicate key given in txn request")
+request_too_large = partial(EtcdError, INVALID_ARGUMENT, "request is too large")
+compacted = partial(EtcdError, OUT_OF_RANGE, "mvcc: required revision has been compacted")
+future_revision = partial(EtcdError, OUT_OF_RANGE, "mvcc: required revision is a future revision")
+lease_not_found = partial(EtcdError, NOT_FOUND, "requested lease not found")
+lease_exists = partial(EtcdError, FAILED_PRECONDITION, "lease already exists")
+lease_ttl_too_large = partial(EtcdError, OUT_OF_RANGE, "too large lease TTL")
+timed_out = partial(EtcdError, UNAVAILABLE, "request timed out")
+timed_out_after_leader_failure = partial(
+    EtcdError, UNAVAILABLE, "request timed out, possibly due to previous leader failure"
+)
+no_leader = partial(EtcdError, UNAVAILABLE, "no leader")
+leader_changed = partial(EtcdError, UNAVAILABLE, "leader changed")
+server_stopped = partial(EtcdError, UNAVAILABLE, "server stopped")
+member_not_found = partial(EtcdError, NOT_FOUND, "member not found")

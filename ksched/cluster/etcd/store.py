@@ -215,8 +215,6 @@ class Store:
         *,
         start_revision: int = 0,
         prev_kv: bool = False,
-        no_put: bool = False,
-        no_delete: bool = False,
     ) -> Watch:
         """Tell ``sink`` of every change from ``start_revision`` on (0: from now on), one WatchBatch a revision.
 
@@ -225,7 +223,7 @@ class Store:
         """
         self._next_watch_id += 1
         start = start_revision or self.revision + 1
-        watch = Watch(self._next_watch_id, key, range_end, sink, start, prev_kv, no_put, no_delete)
+        watch = Watch(self._next_watch_id, key, range_end, sink, start, prev_kv)
         if start < self.compact_revision:
             sink(WatchBatch(0, (), canceled=True, compact_revision=self.compact_revision))
             return watch

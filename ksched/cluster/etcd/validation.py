@@ -20,9 +20,9 @@ def check_put(op: Put) -> None:
         raise errors.lease_provided()
 
 
-def check_txn(txn: Txn, allowed: int = MAX_TXN_OPS) -> None:
+def check_txn(txn: Txn) -> None:
     """Raise EtcdError when the txn is too long, names an empty key or writes one key twice."""
-    _check_operations(txn, allowed)
+    _check_operations(txn, MAX_TXN_OPS)
     _check_writes(txn.success)
     _check_writes(txn.failure)
 
@@ -44,36 +44,29 @@ def _check_operations(txn: Txn, allowed: int) -> None:
                 raise errors.empty_key()
 
 
-class _Intervals:
-    """Deleted key ranges of one branch."""
-
-    def __init__(self) -> None:
-        self.ranges: list[tuple[bytes, bytes | None]] = []
-
-    def cover(self, key: bytes) -> bool:
-        # As etcd: a delete "from key on" (range_end 0x00) is taken for an empty interval and collides with nothing.
-        return any(key == low if high is None else low <= key < high for low, high in self.ranges)
+def _is_deleted(key: bytes, deletes: list[DeleteRange]) -> bool:
+    # As etcd: a delete "from key on" (range_end 0x00) is taken for an empty interval and collides with nothing.
+    return any(key == op.key if op.range_end is None else op.key <= key < op.range_end for op in deletes)
 
 
-def _check_writes(branch: Sequence[Operation]) -> tuple[set[bytes], _Intervals]:
+def _check_writes(branch: Sequence[Operation]) -> tuple[set[bytes], list[DeleteRange]]:
     if len(branch) == 1 and type(branch[0]) is Put:  # nearly every txn: nothing to collide with
-        return {branch[0].key}, _Intervals()
+        return {branch[0].key}, []
     puts: set[bytes] = set()
-    deletes = _Intervals()
-    deletes.ranges = [(op.key, op.range_end) for op in branch if type(op) is DeleteRange]
+    deletes = [op for op in branch if type(op) is DeleteRange]
     for op in branch:
         if type(op) is Txn:
             then_puts, then_deletes = _check_writes(op.success)
             else_puts, else_deletes = _check_writes(op.failure)
             # The two branches exclude each other, so they may write the same key.
             inner = then_puts | else_puts
-            if inner & puts or any(deletes.cover(key) for key in inner):
+            if inner & puts or any(_is_deleted(key, deletes) for key in inner):
                 raise errors.duplicate_key()
             puts |= inner
-            deletes.ranges += then_deletes.ranges + else_deletes.ranges
+            deletes += then_deletes + else_deletes
     for op in branch:
         if type(op) is Put:
-            if op.key in puts or deletes.cover(op.key):
+            if op.key in puts or _is_deleted(op.key, deletes):
                 raise errors.duplicate_key()
             puts.add(op.key)
     return puts, deletes

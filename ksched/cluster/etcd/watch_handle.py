@@ -20,20 +20,6 @@ class WatchHandle:
     ``member`` serves it, None while all members are one or none does. ``pinned`` is the only one that may, None: any.
     """
 
-    __slots__ = (
-        "_args",
-        "_connect",
-        "_connection",
-        "_received",
-        "_sent",
-        "_sink",
-        "_store",
-        "_watch",
-        "member",
-        "open",
-        "pinned",
-    )
-
     def __init__(
         self,
         connect: Callable[[], OrderedChannel],

@@ -8,41 +8,26 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from ksched.cluster.etcd.ops import FROM_KEY, KeyValue, WatchBatch
 
 Sink = Callable[[WatchBatch], object]
 
 
+@dataclass(slots=True, eq=False)
 class Watch:
     """One registered watch; ``Store.watch`` makes it, ``Store.cancel_watch`` ends it.
 
     ``from_revision`` is the first revision it has not delivered.
     """
 
-    __slots__ = ("from_revision", "id", "is_plain", "key", "no_delete", "no_put", "prev_kv", "range_end", "sink")
-
-    def __init__(
-        self,
-        watch_id: int,
-        key: bytes,
-        range_end: bytes | None,
-        sink: Sink,
-        from_revision: int,
-        prev_kv: bool,
-        no_put: bool,
-        no_delete: bool,
-    ) -> None:
-        self.id = watch_id
-        self.key = key
-        self.range_end = range_end
-        self.sink = sink
-        self.from_revision = from_revision
-        self.prev_kv = prev_kv
-        self.no_put = no_put
-        self.no_delete = no_delete
-        # No filter and no previous versions: one batch serves all such watches.
-        self.is_plain = not (prev_kv or no_put or no_delete)
+    id: int
+    key: bytes
+    range_end: bytes | None
+    sink: Sink
+    from_revision: int
+    prev_kv: bool
 
     def covers(self, key: bytes) -> bool:
         """True when ``key`` is one the watch asked for."""
@@ -51,14 +36,10 @@ class Watch:
         return self.key <= key and (self.range_end == FROM_KEY or key < self.range_end)
 
     def deliver(self, revision: int, kvs: tuple[KeyValue, ...], before: Callable[[KeyValue], KeyValue | None]) -> None:
-        """Deliver one revision's changes, filtered; ``before`` gives the version a change replaced."""
+        """Deliver one revision's changes; ``before`` gives the version a change replaced."""
         if revision < self.from_revision:
             return
         self.from_revision = revision + 1
-        if self.no_put or self.no_delete:
-            kvs = tuple([kv for kv in kvs if not (self.no_put if kv.version else self.no_delete)])
-            if not kvs:
-                return
         previous = tuple(map(before, kvs)) if self.prev_kv else ()
         self.sink(WatchBatch(revision, kvs, previous))
 
@@ -99,7 +80,7 @@ class WatchIndex:
             self._rebuild()
         batch = WatchBatch(revision, kvs)
         for watch in self._pieces[bisect_right(self._bounds, key)]:
-            if watch.is_plain and revision >= watch.from_revision:
+            if not watch.prev_kv and revision >= watch.from_revision:
                 watch.from_revision = revision + 1
                 watch.sink(batch)
             else:

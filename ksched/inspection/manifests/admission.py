@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
-from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, Plugin
 from ksched.cluster.apiserver.admission.priority import Priority
+from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.resource_quota import check_quotas
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.names import Names

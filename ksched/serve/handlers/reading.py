@@ -13,7 +13,6 @@ from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.cacher import ADDED, ERROR, WatchEvent
 from ksched.cluster.apiserver.errors import ApiError, bad_request
 from ksched.cluster.apiserver.selection import Selection
-from ksched.cluster.apiserver.server import Page as Revision
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.serve.backend import Backend
@@ -176,7 +175,7 @@ class Reader:
         """Read all objects of a resource and namespace at a revision; 0 means the latest."""
         api = self._backend.api
         everything = Selection(served.model, namespace)
-        return await self._backend.ask(api.page, served.model, everything, Revision(revision=revision))
+        return await self._backend.ask(api.list_at, served.model, everything, revision)
 
     async def _await_revision(self, revision: int) -> None:
         current = self._backend.cluster.etcd.store.revision
@@ -211,7 +210,7 @@ class Reader:
             except ApiError as error:
                 yield _event(ERROR, failure(error).body)
                 return
-            listed = await self._backend.ask(api.page, served.model, selection, Revision(revision=0))
+            listed = await self._backend.ask(api.list, served.model, selection)
             waiting.extend(WatchEvent(ADDED, item) for item in listed.items)
             since = int(listed.resource_version)
             if bookmarks:

@@ -15,8 +15,8 @@ from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
 from ksched.serve.handlers.writing import Writer
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
 from ksched.serve.registry import pod_groups
-from ksched.serve.registry.coscheduling import install_definition
 from ksched.serve.registry.definitions import Definitions
+from ksched.serve.registry.pod_groups import install_definition
 from ksched.serve.registry.resources import Catalogue, Served
 
 _MAX_BYTES = 3 * 1024 * 1024

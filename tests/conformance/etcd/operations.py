@@ -71,8 +71,6 @@ class Requests:
             "range_end": range_end,
             "start_revision": start,
             "prev_kv": self._flag(),
-            "no_put": self._flag(0.2),
-            "no_delete": self._flag(0.2),
         }
 
     def _flag(self, chance: float = 0.5) -> bool:

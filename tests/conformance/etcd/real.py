@@ -122,13 +122,11 @@ class RealEtcd:
     def watched(self, request: dict[str, Any], last: int) -> list[WatchBatch]:
         """What a watch delivers from its start up to revision ``last``, or its cancellation.
 
-        ``request``: key, range_end, start_revision, prev_kv, no_put, no_delete of ``Store.watch``.
+        ``request``: key, range_end, start_revision, prev_kv of ``Store.watch``.
         """
-        filters = [name for name, wanted in (("NOPUT", "no_put"), ("NODELETE", "no_delete")) if request[wanted]]
         body = _key_range(request["key"], request["range_end"]) | {
             "start_revision": request["start_revision"],
             "prev_kv": request["prev_kv"],
-            "filters": filters,
         }
         connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=30)
         try:

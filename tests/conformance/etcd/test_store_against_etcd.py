@@ -122,7 +122,6 @@ def same_watch(store: Store, etcd: RealEtcd, request: dict[str, Any]) -> int:
     answer(store, last)
     answer(etcd, last)
     ours: list[WatchBatch] = []
-    request["no_put"] = False  # or the last put would not be told
     watch = store.watch(ours.append, **request)
     store.cancel_watch(watch)
     theirs = etcd.watched(request, store.revision)

@@ -62,18 +62,15 @@ def test_a_trajectory_places_each_pod_before_the_next() -> None:
     steps = list(evaluate_trajectory({"nodes": [node("a", "2")], "sequence": pods}))
     assert [step["node"] for step in steps] == ["a", "a", None]
     assert [step["best"] for step in steps] == [["a"], ["a"], []]
-    elsewhere = list(evaluate_trajectory({"nodes": [node("a", "2")], "sequence": pods}, [None, None, None]))
-    assert [step["node"] for step in elsewhere] == ["a", "a", "a"]
 
 
-def test_plugins_can_be_left_out() -> None:
+def test_a_profile_with_an_unknown_plugin_is_refused() -> None:
     profile = {
         "plugins": {"score": {"disabled": [{"name": "Absent"}]}},
         "pluginConfig": [{"name": "Absent", "args": {}}],
     }
     with pytest.raises(InputError):
         evaluate_case({**CASE, "profile": profile})
-    assert evaluate_case({**CASE, "profile": profile}, without=["Absent"])["feasible"] == ["a"]
 
 
 def test_reasons_compare_as_a_set_and_a_missing_part_disagrees() -> None:

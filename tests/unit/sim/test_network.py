@@ -117,7 +117,7 @@ def test_a_partition_cuts_between_groups_and_not_within() -> None:
 
 def test_an_isolated_endpoint_hears_nobody_and_is_not_heard() -> None:
     post = Post()
-    post.network.isolate("b", "abc")
+    post.network.partition("b", "ac")
     post.network.send("a", "b", 1)
     post.network.send("b", "c", 2)
     post.network.send("a", "c", 3)

@@ -44,13 +44,3 @@ def test_only_one_of_two_rivals_wins_a_compare_and_set() -> None:
     assert linearizable(Operation(0, 3, first, True), Operation(1, 2, second, False))
     assert not linearizable(Operation(0, 3, first, True), Operation(1, 2, second, True))
     assert not linearizable(Operation(0, 3, first, False), Operation(1, 2, second, False))
-
-
-def test_parts_are_judged_apart() -> None:
-    history = [
-        Operation(0, 1, ("write", 1, "x")),
-        Operation(2, 3, ("read", None, "y"), None),
-        Operation(4, 5, ("read", None, "x"), 1),
-    ]
-    assert not is_linearizable(history, Register())
-    assert is_linearizable(history, Register(), part=lambda request: request[2])

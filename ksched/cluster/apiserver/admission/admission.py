@@ -17,11 +17,9 @@ from ksched.cluster.apiserver.admission.defaults import (
     TaintNodesByCondition,
 )
 from ksched.cluster.apiserver.admission.limit_ranger import LimitRanger
-from ksched.cluster.apiserver.admission.namespace_lifecycle import NamespaceLifecycle
-from ksched.cluster.apiserver.admission.persistent_volume_claim_resize import PersistentVolumeClaimResize
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSource, Plugin
 from ksched.cluster.apiserver.admission.priority import Priority
-from ksched.cluster.apiserver.admission.replica_limit import ReplicaLimit
+from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle, PersistentVolumeClaimResize, ReplicaLimit
 from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
 from ksched.cluster.apiserver.pod_status import gated_since, initial_status

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from ksched.cluster.etcd.raft import candidate, election, follower, leader, read_requests, replication
+from ksched.cluster.etcd.raft import election, follower, leader, read_requests
 from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
 from ksched.cluster.etcd.raft.errors import InvariantViolated
 from ksched.cluster.etcd.raft.log import RaftLog
@@ -65,8 +65,8 @@ _OWN_TERM = frozenset(
 )
 _STEP_OF_ROLE = {
     Role.FOLLOWER: follower.step,
-    Role.CANDIDATE: candidate.step,
-    Role.PRE_CANDIDATE: candidate.step,
+    Role.CANDIDATE: follower.step_candidate,
+    Role.PRE_CANDIDATE: follower.step_candidate,
     Role.LEADER: leader.step,
 }
 
@@ -77,27 +77,6 @@ class Raft:
     ``randrange(n)`` draws from 0 to n - 1, once per change of role or term, for the election timeout.
     ``election_elapsed`` counts ticks.
     """
-
-    __slots__ = (
-        "_randrange",
-        "_step_role",
-        "config",
-        "election_elapsed",
-        "id",
-        "lead",
-        "log",
-        "messages",
-        "messages_after_sync",
-        "pending_conf_index",
-        "postponed_reads",
-        "randomized_election_timeout",
-        "read_states",
-        "reads",
-        "role",
-        "term",
-        "tracker",
-        "vote",
-    )
 
     def __init__(self, config: RaftConfig, storage: MemoryStorage, randrange: Callable[[int], int]) -> None:
         self.config = config
@@ -312,10 +291,10 @@ class Raft:
         self.tracker.switch(configuration, self.log.last_index())
         if self.role is Role.LEADER and self.id in configuration.voters:
             if self.maybe_commit():
-                replication.broadcast_append(self)
+                leader.broadcast_append(self)
             else:
                 # New members are probed at once, not with the next heartbeat.
                 for member in self.tracker.progress:
                     if member != self.id:
-                        replication.send_append(self, member, even_empty=False)
+                        leader.send_append(self, member, even_empty=False)
         return configuration

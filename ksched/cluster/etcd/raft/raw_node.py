@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ksched.cluster.etcd.raft import leader, replication
+from ksched.cluster.etcd.raft import leader
 from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
 from ksched.cluster.etcd.raft.errors import InvariantViolated, PeerNotFound
 from ksched.cluster.etcd.raft.messages import (
@@ -65,16 +65,6 @@ class RawNode:
     in: what they cause is in the next ``Ready``.
     """
 
-    __slots__ = (
-        "_applied_on_advance",
-        "_hard_state",
-        "_lead",
-        "_role",
-        "_steps_on_advance",
-        "_written_on_advance",
-        "raft",
-    )
-
     def __init__(self, config: RaftConfig, storage: MemoryStorage, randrange: Callable[[int], int]) -> None:
         self.raft = Raft(config, storage, randrange)
         # What the last Ready said.
@@ -116,13 +106,13 @@ class RawNode:
     def report_unreachable(self, member: int) -> None:
         """The last message to ``member`` was not delivered."""
         if self.raft.role is Role.LEADER:
-            replication.report_unreachable(self.raft, member)
+            leader.report_unreachable(self.raft, member)
 
     def report_snapshot(self, member: int, *, arrived: bool) -> None:
         """Whether the snapshot sent to ``member`` arrived. A leader that is not told sends it nothing more until
         the member answers."""
         if self.raft.role is Role.LEADER:
-            replication.report_snapshot(self.raft, member, arrived=arrived)
+            leader.report_snapshot(self.raft, member, arrived=arrived)
 
     def step(self, m: Message) -> None:
         """Takes a message from another member. The message is not changed.

@@ -241,15 +241,6 @@ def test_a_watch_from_the_future_waits_for_it() -> None:
     assert [batch.revision for batch in seen] == [4]
 
 
-def test_filters_leave_out_puts_or_deletes() -> None:
-    made = store("a")
-    no_puts, no_deletes = watched(made, no_put=True), watched(made, no_delete=True)
-    made.put(Put(b"b", b""))
-    made.delete_range(DeleteRange(b"a"))
-    assert [batch.revision for batch in no_puts] == [4]
-    assert [batch.revision for batch in no_deletes] == [3]
-
-
 def test_a_watch_that_starts_before_the_compaction_is_cancelled_with_its_revision() -> None:
     made = store("a", "b", "c")
     made.compact(Compact(3))
