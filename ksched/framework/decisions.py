@@ -68,6 +68,13 @@ class Ranking(Sequence[Candidate]):
             [candidate.scores[name] for name in names for candidate in candidates],
         )
 
+    def select(self, ranks: list[int]) -> Ranking:
+        """Return some of the candidates, in this order."""
+        scores = [self.scores[first + rank] for first in range(0, len(self.scores), len(self)) for rank in ranks]
+        return Ranking(
+            [self.nodes[rank] for rank in ranks], [self.totals[rank] for rank in ranks], self.plugins, scores
+        )
+
     def _tuple(self) -> tuple[Candidate, ...]:
         if self._candidates is None:
             self._candidates = tuple(map(self._candidate, range(len(self))))

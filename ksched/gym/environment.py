@@ -11,6 +11,7 @@ import numpy as np
 from ksched.cluster.scheduler.scheduler import Considered
 from ksched.errors import InputError
 from ksched.framework import Outcome, Status
+from ksched.framework.decisions import Ranking
 from ksched.framework.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.base import EpisodeEnv, PausedRun, State
@@ -52,7 +53,8 @@ class _NodeRun(PausedRun):
 
     def _ask(self, considered: Considered) -> None:
         table, top, slots = self._scheduler.cache.table, considered.decision.top, self._slots
-        found = [table.index[candidate.node] for candidate in (top[:slots] if self._by_rank else top)]
+        self._top = top = top if isinstance(top, Ranking) else Ranking.of(top)
+        found = [table.index[node] for node in (top.nodes[:slots] if self._by_rank else top.nodes)]
         self.rows = np.array(found, dtype=np.intp) if self._by_rank else np.arange(table.n)
         if len(self.rows) > slots:
             raise InputError(
@@ -70,9 +72,9 @@ class _NodeRun(PausedRun):
         assert self.mask is not None
         self.decision = decision = self._considered.decision
         if is_valid(action, self.mask):
-            place, top = self._ranked.index(action), decision.top
-            decision.node, decision.score = top[place].node, top[place].total
-            decision.top = (top[place], *top[:place], *top[place + 1 :])[: self._scheduler.config.candidates]
+            place, top, kept = self._ranked.index(action), self._top, self._scheduler.config.candidates
+            decision.node, decision.score = top.nodes[place], top.totals[place]
+            decision.top = top.select([place, *(rank for rank in range(len(top))[:kept] if rank != place)][:kept])
             self._scheduler.decide(self._considered)
         else:
             self._scheduler.decline(self._considered, _NOT_CHOSEN)
