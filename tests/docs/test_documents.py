@@ -290,6 +290,7 @@ def test_output_matches_up_to_elisions(shown: str, printed: str, same: bool) -> 
         ("```fortran\nEND\n```\n", "no rule"),
     ],
 )
+@pytest.mark.slow
 def test_a_document_that_is_wrong_fails(text: str, complaint: str, tmp_path: Path) -> None:
     with pytest.raises((AssertionError, pytest.fail.Exception), match=complaint):
         for block in blocks(text, "wrong.md"):

@@ -135,6 +135,7 @@ def test_an_episode_moves_to_the_full_model_when_a_plugin_needs_it(action):
     assert env._run.simulation.cluster.runs_kubelets
 
 
+@pytest.mark.slow
 def test_an_abandoned_episode_is_freed():
     env = make()
     env.reset(seed=1)

@@ -136,7 +136,8 @@ async def test_a_pod_bound_by_another_is_left_alone() -> None:
 
 
 @in_loop
-async def test_one_instance_leads_and_the_next_follows_at_once() -> None:
+async @pytest.mark.slow
+def test_one_instance_leads_and_the_next_follows_at_once() -> None:
     async with live() as here:
         first, second = (Leadership(here.connection, here.warnings.append, "kube-system", "ksched") for _ in range(2))
         await first.acquire()

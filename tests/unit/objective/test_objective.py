@@ -80,6 +80,7 @@ def test_every_form_of_a_candidate_has_the_value_that_evaluate_gives(objective, 
     ],
     ids=lambda value: str(value)[-20:],
 )
+@pytest.mark.slow
 def test_a_faulty_candidate_gets_the_worst_value_and_the_next_goes_on(objective, candidate, text):
     faulty, sound = objective.map([candidate, "BestFit"], jobs=1)
     assert faulty.value == math.inf
@@ -92,6 +93,7 @@ def test_memory_is_limited(objective):
     assert "memory limit of 512 MiB" in objective(source("np.ones(10**8)")).error
 
 
+@pytest.mark.slow
 def test_a_candidate_leaves_nothing_behind(objective, tmp_path):
     before = objective(source(PACKS))
     starts = f"subprocess.Popen(['sh', '-c', 'sleep 1; touch {tmp_path}/late']); os._exit(1)"
