@@ -34,6 +34,7 @@ from ksched.cluster.etcd.raft import (
     Snapshot,
     SoftState,
 )
+from ksched.cluster.etcd.raft.follower import FROM_LEADER
 from ksched.cluster.etcd.store import Store
 from ksched.cluster.etcd.wal import Wal
 from ksched.cluster.priorities import DELIVERY
@@ -49,7 +50,6 @@ HEARTBEATS = "heartbeat"
 """Heartbeats have a connection of their own, so that they neither wait for appends nor hold them up."""
 APPENDS = "append"
 
-FROM_LEADER = frozenset({MessageType.APP, MessageType.HEARTBEAT, MessageType.SNAP})
 _READ_RETRY = 500 * MILLISECOND
 _SNAPSHOT_TIMEOUT = 5 * SECOND
 _STOP_AFTER_REMOVAL = SECOND

@@ -125,8 +125,21 @@ def same_watch(store: Store, etcd: RealEtcd, request: dict[str, Any]) -> int:
     watch = store.watch(ours.append, **request)
     store.cancel_watch(watch)
     theirs = etcd.watched(request, store.revision)
+    if request["start_revision"] == store.compact_revision:
+        ours, theirs = (_without_deletions(batches, store.compact_revision) for batches in (ours, theirs))
     assert normalised(_told(ours)) == normalised(_told(theirs)), request
     return len(ours)
+
+
+def _without_deletions(batches: list[WatchBatch], compacted: int) -> list[WatchBatch]:
+    """Older etcds lose the deletions of the revision that they were compacted to (etcd-io/etcd#18089)."""
+    if not batches or batches[0].revision != compacted or all(kv.version for kv in batches[0].kvs):
+        return batches
+    first = batches[0]
+    kept = [index for index, kv in enumerate(first.kvs) if kv.version]
+    previous = tuple(first.previous[index] for index in kept) if first.previous else ()
+    first = first._replace(kvs=tuple(first.kvs[index] for index in kept), previous=previous)
+    return [first, *batches[1:]] if kept else batches[1:]
 
 
 def _told(batches: list[WatchBatch]) -> list[Any]:
