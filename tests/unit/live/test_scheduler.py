@@ -135,9 +135,9 @@ async def test_a_pod_bound_by_another_is_left_alone() -> None:
         assert scheduler.cache.table.n == 1
 
 
+@pytest.mark.slow
 @in_loop
-async @pytest.mark.slow
-def test_one_instance_leads_and_the_next_follows_at_once() -> None:
+async def test_one_instance_leads_and_the_next_follows_at_once() -> None:
     async with live() as here:
         first, second = (Leadership(here.connection, here.warnings.append, "kube-system", "ksched") for _ in range(2))
         await first.acquire()
