@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from heapq import merge
 from itertools import groupby
 from operator import attrgetter
@@ -111,11 +111,6 @@ class RecordedChoices:
                 columns = batch.to_pydict()
                 choices = map(Choice, *(columns[name] for name in Choice._fields))
                 yield from map(Streak, columns["seq"], choices, columns.get("count") or [1] * len(batch))
-
-    @cached_property
-    def rows(self) -> list[Choice]:
-        """All stored decisions."""
-        return [streak.choice for streak in self.streaks()]
 
     def _row(self, number: int) -> dict[str, Any] | None:
         if not 0 <= number < self.total:
