@@ -67,17 +67,16 @@ class Episode:
         output = simulate(replace(self.spec, plugin_hashes={}), lambda done, total: None)
         return RunTables(InMemoryRun.of(self.spec, output))
 
-    @cached_property
-    def did_less_work(self) -> bool:
-        """Whether a replay with times delivered less than the reference, which is simulated only if it may have."""
+    def did_less_work(self, *, only_services: bool = False) -> bool:
+        """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""
         ledger = self.simulation.recorder.ledger
-        if ledger is None or ledger.log.all_completed or did_all_work(self.tables.run):
+        if ledger is None or ledger.log.all_completed or did_all_work(self.tables.run, only_services=only_services):
             return False
         meter = WorkMeter()
         meter.add("agent", self.tables)
         meter.add("reference", self.reference)
-        own, other = ({"": work} for work in meter.measure().values())
-        return shortfall(own, other) is not None
+        own, other = meter.measure().values()
+        return own.has_less_uptime(other) if only_services else shortfall({"": own}, {"": other}) is not None
 
 
 class Reward(Protocol):
@@ -113,8 +112,8 @@ class Waiting:
         return waiting(step)
 
     def at_end(self, episode: Episode) -> float:
-        """Penalize less work, unless a horizon ended the run: until then, a refused pod pays for waiting."""
-        if episode.is_truncated or not episode.did_less_work:
+        """Penalize less work. At a horizon only lost uptime counts: jobs could still run, and have paid for waiting."""
+        if not episode.did_less_work(only_services=episode.is_truncated):
             return 0.0
         replicas = episode.reference.replicas
         return _penalized(episode.earned, -float(replicas["wait_s"].sum()) / len(replicas)) - episode.earned
@@ -133,7 +132,7 @@ class OfResults:
 
     def at_end(self, episode: Episode) -> float:
         """The value over the finished run, with a penalty for less work."""
-        if not episode.did_less_work:
+        if not episode.did_less_work():
             return self._signed(episode.tables)
         reference = self._signed(episode.reference)
         try:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from statistics import fmean
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,6 +25,8 @@ from ksched.report.page.numbers import Scale
 
 TOLERANCE = 0.01
 """Relative difference below which two volumes of work count as equal."""
+UPTIME_TOLERANCE = 0.05
+"""Likewise for the uptime of services, which varies more with the order in which jobs start."""
 MIN_UPTIME = 0.5
 """Share of its lifetime for which a service that the trace deletes must have had a node."""
 _EPSILON = 1e-12
@@ -31,6 +34,7 @@ _MEASURES = {
     "survivors": "jobs not lost",
     "jobs": "jobs",
     "work": "requested resource-seconds",
+    "uptime": "uptime that services requested",
     **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},
 }
 
@@ -47,6 +51,7 @@ class Work(NamedTuple):
         unstarted: Jobs of which a replica never started.
         never_ran: Resource-seconds for jobs that never ran in the trace, which no other measure counts.
         rules: The rules under which it was done.
+        uptime: The resource-seconds for which services had nodes.
     """
 
     jobs: float
@@ -57,13 +62,18 @@ class Work(NamedTuple):
     unstarted: float = 0.0
     never_ran: float = 0.0
     rules: Rules = Rules()
+    uptime: float = 1.0
+
+    def has_less_uptime(self, other: Work) -> bool:
+        """Return whether its services were clearly without nodes for longer."""
+        return self.uptime < other.uptime * (1 - UPTIME_TOLERANCE)
 
 
 WorkBySeed = Mapping[str, Work]
 
 
 class Shortfall(NamedTuple):
-    """The measure (``jobs``, ``survivors``, ``work`` or a resource) in which a policy is behind, and both shares."""
+    """The measure (a key of ``_MEASURES``) in which a policy is behind, and both shares."""
 
     measure: str
     share: float
@@ -91,24 +101,21 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
         return Shortfall("jobs", a.jobs, b.jobs)
     if not a.resource and a.lost > b.lost + _EPSILON:
         return Shortfall("survivors", 1 - a.lost, 1 - b.lost)
-    return None
+    return Shortfall("uptime", a.uptime, b.uptime) if a.has_less_uptime(b) else None
 
 
-def did_all_work(run: Run) -> bool:
+def did_all_work(run: Run, *, only_services: bool = False) -> bool:
     """Return True if a run cannot have a :func:`shortfall` against any other. False proves nothing.
 
-    That holds if every job completed, and every service was served by its first pod.
+    That holds if every job completed, and every service had its first pod for nearly all of its lifetime.
     """
     replicas = run.arrow("replicas")
     lifetime_us = np.minimum(ints(replicas["t_end_us"]), run.t_end_us) - ints(replicas["t_submit_us"])
-    is_service = np.isnan(floats(replicas["nominal_s"])) & (ints(replicas["restarts"]) == 0)
-    had_uptime = _had_uptime(floats(replicas["wait_s"]), lifetime_us / 1e6)
-    served = is_service & had_uptime & is_in(replicas["state"], [states.STILL_RUNNING, states.DELETED])
-    return run.pending_time_meaningful and bool((served | is_in(replicas["state"], [states.COMPLETED])).all())
-
-
-def _had_uptime(wait_s: Any, lifetime_s: Any) -> Any:
-    return wait_s <= (1 - MIN_UPTIME) * lifetime_s
+    is_service = np.isnan(floats(replicas["nominal_s"]))
+    served = is_in(replicas["state"], [states.STILL_RUNNING, states.DELETED]) & (ints(replicas["restarts"]) == 0)
+    served &= floats(replicas["wait_s"]) <= UPTIME_TOLERANCE * lifetime_us / 1e6
+    done = np.where(is_service, served, only_services) | is_in(replicas["state"], [states.COMPLETED])
+    return run.pending_time_meaningful and bool(done.all())
 
 
 def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Shortfall] | None:
@@ -123,9 +130,9 @@ def rules_by_seed(work: WorkBySeed) -> Rules:
 
 
 def _mean(runs: list[Work]) -> Work:
-    jobs, volume, lost = (sum(values) / len(runs) for values in zip(*(run[:3] for run in runs), strict=True))
-    unstarted = sum(run.unstarted for run in runs) / len(runs)
-    return Work(jobs, volume, lost, any(run.cut_off for run in runs), runs[0].resource, unstarted)
+    shares = ("jobs", "volume", "lost", "unstarted", "uptime")
+    means: dict[str, Any] = {name: fmean(getattr(run, name) for run in runs) for name in shares}
+    return Work(cut_off=any(run.cut_off for run in runs), resource=runs[0].resource, **means)
 
 
 class WorkMeter:
@@ -142,10 +149,10 @@ class WorkMeter:
         replicas, timed = run.replicas, run.run.pending_time_meaningful
         lifetime = np.fmin(seconds(replicas["t_end_us"]), run.run.t_end_us / 1e6) - seconds(replicas["t_submit_us"])
         running = replicas["state"] == states.STILL_RUNNING
-        deleted_in_service = (replicas["state"] == states.DELETED) & _had_uptime(replicas["wait_s"], lifetime)
+        deleted_in_service = (replicas["state"] == states.DELETED) & (replicas["wait_s"] <= (1 - MIN_UPTIME) * lifetime)
         never_ran = run.optional("never_ran")
         columns = {
-            **{name: replicas[name] for name in ("nominal_s", "useful_s", *REQUEST.values())},
+            **{name: replicas[name] for name in ("nominal_s", "useful_s", "wait_s", *REQUEST.values())},
             "job": pd.factorize(replicas["job"])[0],
             "lifetime": lifetime,
             "completed": replicas["state"] == states.COMPLETED,
@@ -178,7 +185,10 @@ class WorkMeter:
         done = replicas["completed"] | (replicas["served"] & ~is_batch)
         progress = (replicas["useful_s"] / nominal).fillna(0.0).clip(upper=1.0).mask(replicas["lost"], 0.0)
         shares = [replicas[REQUEST[resource]] / amount for resource, amount in self._capacity.items()]
-        size = nominal.fillna(durations["lifetime"]) * np.max(shares, axis=0, initial=0.0)
+        share = np.max(shares, axis=0, initial=0.0)
+        size = nominal.fillna(durations["lifetime"]) * share
+        # A service that has a node when its run ends would keep it for as long as the other runs last.
+        uptime = share * (replicas["lifetime"].mask(done, durations["lifetime"]) - replicas["wait_s"])
         delivered, counts = size * progress.mask(done, 1.0), ~replicas["never_ran"]
         flags = (done, is_batch & ~done, replicas["lost"], replicas["unstarted"])
         jobs = np.bincount(replicas["job"], counts) > 0
@@ -189,6 +199,7 @@ class WorkMeter:
             lost=_share(lost.sum(), len(lost)),
             unstarted=_share(unstarted.sum(), len(lost)),
             cut_off=bool((is_batch & replicas["running"]).any()),
+            uptime=_share(uptime[counts & ~is_batch].sum(), size[counts & ~is_batch].sum()),
             never_ran=_share(delivered[~counts].sum(), size.sum()),
         )
 

@@ -15,7 +15,7 @@ from .invented import invented
 NEVER = {"t_scheduled_us": None, "node": None, "outcome": "unschedulable"}
 KILLED = {"t_deleted_us": 900, "outcome": "preempted"}
 SMALL, HUGE, RUNNING, SERVICE = {"t_finished_us": 1}, {"t_finished_us": 1000}, {}, {"t_deleted_us": 1000}
-LATE, VERY_LATE = {"t_scheduled_us": 100}, {"t_scheduled_us": 900}
+SOON, LATE, VERY_LATE = ({"t_scheduled_us": time} for time in (40, 100, 900))
 WAIT = Column("pending_mean", "", "")
 
 
@@ -37,7 +37,9 @@ TIMED = {
     "a service never starts": ([NEVER], [RUNNING], "a"),
     "a service is killed": ([KILLED], [SERVICE], "a"),
     "its replacement never starts": ([KILLED, NEVER | {"workload": "w0", "t_create_us": 900}], [RUNNING], "a"),
-    "services start a little later": ([SERVICE | LATE, LATE], [SERVICE, RUNNING], ""),
+    "services start a little later": ([SERVICE | SOON, SOON], [SERVICE, RUNNING], ""),
+    "a service misses a tenth of its life": ([SERVICE | LATE, HUGE], [SERVICE, HUGE], "a"),
+    "a service starts just before the horizon": ([VERY_LATE, HUGE], [RUNNING, HUGE], "a"),
     "a service misses most of its life": ([SERVICE | VERY_LATE], [SERVICE], "a"),
     "work is left at the horizon": ([LATE], [HUGE], "a"),
     "one of many jobs just misses the horizon": ([LATE, *[HUGE] * 200], [HUGE] * 201, ""),
@@ -51,11 +53,11 @@ def test_less_work_in_timed_replays(a, b, expected):
     assert behind(a, b) == expected
 
 
-@pytest.mark.parametrize("pod", [SMALL, HUGE, RUNNING, SERVICE, KILLED, NEVER, SERVICE | LATE, SERVICE | VERY_LATE])
+@pytest.mark.parametrize("pod", [SMALL, RUNNING, SERVICE, KILLED, NEVER, SOON, LATE, SERVICE | SOON, SERVICE | LATE])
 def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
     run, meter = small_run([SMALL, pod], [{}], end_us=1000), WorkMeter()
     meter.add("own", run)
-    assert did_all_work(run.run) == (meter.measure()["own"][:3] == (1, 1, 0))
+    assert did_all_work(run.run) == (shortfall({"": meter.measure()["own"]}, {"": Work(1, 1)}) is None)
 
 
 def test_ending_sooner_beside_a_service_is_not_less_work():
