@@ -49,8 +49,8 @@ class JobChooser:
     | 3, 4, 5 | the cpu, memory and GPUs of its waiting pods, as shares of the cluster |
     | 6 | its priority p: 0.5 + 0.5 p / (abs(p) + 1000) |
 
-    ``cluster`` float32[5] has the unused shares of cpu, memory and GPUs, n / (n + window) for n waiting jobs, and the
-    estimated time until a running job ends.
+    ``cluster`` float32[5] has the unused shares of cpu, memory and GPUs (1 without any), n / (n + window) for n waiting
+    jobs, and the estimated time until a running job ends.
 
     Attributes:
         window: The number of slots for jobs. It must be the one that the agent was trained with.
@@ -110,10 +110,13 @@ class JobChooser:
             row = self._next_row(observer.choice(rows, fits, self.window), jobs)
             if row is None:
                 return
-            if plan.start(row):
-                rows = rows[rows != row]
-            else:  # the mask does not cover topology constraints, or gangs whose pods differ
+            if not plan.start(row):  # the mask does not cover topology constraints, or gangs whose pods differ
                 failed.append(row)
+            elif len(nodes) == 1:
+                rows = rows[rows != row]
+            else:  # what fits next depends on the nodes that the scores choose
+                plan.repeat()
+                return
 
     def _shape_shares(self, capacity: Capacity, nodes: NodeView) -> FloatArray:
         """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""

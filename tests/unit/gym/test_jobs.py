@@ -104,6 +104,37 @@ def test_an_episode_does_not_depend_on_earlier_ones(estimates):
     assert estimates == "run-time" or first[0]["jobs"][0, 2] != second[0]["jobs"][0, 2]
 
 
+def test_the_mask_follows_the_nodes_that_the_scores_chose():
+    nodes = pd.DataFrame({"name": ["n0", "n1"], "cpu": [8, 4], "mem_gb": 16})
+    jobs = pd.DataFrame({"job": ["a", "b"], "submit": 0, "cpu": [2, 8], "mem_gb": 1, "run": 100})
+    for policy, time_s in (("WorstFit", 100), ("BestFit", 0)):
+        env = ksched.gym.make(jobs, nodes=nodes, action="job", policy=policy)
+        env.reset(seed=1)
+        assert env.step(0)[-1]["time_s"] == time_s
+        assert env.step(0)[2]
+
+
+@pytest.mark.parametrize(
+    ("reward", "horizon"), [("waiting", {}), ("waiting", {"horizon": "900s"}), ("job_completion_mean", {})]
+)
+@pytest.mark.slow
+def test_delaying_a_service_does_not_pay(reward, horizon):
+    shape = {"shapes": [{"cpu": 2, "memory_gib": 1}], "sigma": 0.1}
+    classes = [
+        {"name": "job", "weight": 1, "median_s": 100, **shape},
+        {"name": "web", "kind": "service", "weight": 0.05, "median_s": 2000, "at_start": 0.3, **shape},
+    ]
+    pools = [{"name": "pool", "count": 1, "cpu": 8, "memory_gib": 64}]
+    workload = {"generate": {"pods": 40, "pools": pools, "classes": classes, "load": {"cpu": 3}, "rollout_s": 1}}
+    env = ksched.gym.make(workload, action="job", reward=reward, window=64, replay=REPLAY | horizon)
+
+    def services_last(state, mask):
+        is_early = (state["jobs"][:, 2] == 1) & (state["jobs"][:, 1] < math.log1p(600) / math.log1p(30 * 86_400))
+        return np.append(mask[:-1] & ~is_early, True).argmax()
+
+    assert episode(env, services_last)[0] < 5 * episode(env, lambda state, mask: mask.argmax())[0] < 0
+
+
 def test_refusing_a_job_does_not_pay():
     def never_b(state, mask):
         return np.append(mask[:-1] & (state["jobs"][:, 3] < 1), True).argmax()
