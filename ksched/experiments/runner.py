@@ -183,7 +183,7 @@ class _Sweep:
             self._note(outcome)
 
     def _given_up(self, spec: RunSpec) -> Outcome:
-        message = "the worker process died twice during this run (out of memory, or killed)"
+        message = "the worker process died twice during this run (it crashed, ran out of memory, or was killed)"
         record_failure(spec, self._store, message, message + "\n")
         return Outcome(spec.run_id, "failed", message)
 

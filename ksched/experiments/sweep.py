@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import ksched
 from ksched.errors import InputError, short_path
 from ksched.experiments.dataset import update_dataset
-from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
+from ksched.experiments.executors import PROCESSES, Executor, Processes, default_jobs, make_executor
 from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
@@ -171,7 +171,10 @@ def run_plans(
 ) -> list[Sweep]:
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
     total = sum(len(plan.selected) for plan in plans.values())
-    with make_executor(PROCESSES, jobs or default_jobs()) as workers, _watcher(total, progress) as watcher:
+    jobs = jobs or default_jobs()
+    # A time limit means that the policy is not trusted, so even a single worker is a process that may crash.
+    executor = make_executor(PROCESSES, jobs) if time_limit_s is None else Processes(jobs)
+    with executor as workers, _watcher(total, progress) as watcher:
         return [run_on(workers, plan, root, watcher, cache, time_limit_s) for root, plan in plans.items()]
 
 

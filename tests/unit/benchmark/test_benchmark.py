@@ -2,6 +2,7 @@
 
 import json
 import math
+import os
 from pathlib import Path
 
 import pytest
@@ -92,6 +93,20 @@ def test_changed_workloads_need_a_new_version():
     assert sha256(canonical_json([traces(SUITE.first_stage, SUITE.scored), written]))[:12] == "ba9760d90839"
     main, held_out = (traces(load_suite(2, stage), ["gangs"]) for stage in ("main", "held-out"))
     assert len({*main, *held_out}) == 12
+
+
+@pytest.mark.slow
+def test_under_a_time_limit_a_crash_fails_only_the_policy(tmp_path, monkeypatch):
+    monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
+
+    class Crashes:
+        name = "Crashes"
+
+        def score(self, cycle, pod, nodes):
+            os._exit(1)
+
+    with pytest.raises(InputError, match="crashed"):
+        run_benchmark(Crashes, stage="quick", scenarios=["gangs"], time_limit=30, output=tmp_path, jobs=1)
 
 
 @pytest.mark.slow
