@@ -50,7 +50,7 @@ def observe(cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, Float32Arr
         ``nodes`` float32[n, 8]: free cpu, memory and GPU, the capacity of each, the free share of the least used GPU,
         and the number of idle GPUs. ``pod`` float32[4]: requested cpu, memory and GPU, and the share of a single GPU.
         These amounts are relative to the largest node capacity. ``queue`` float32[4]: the cpu, memory and GPU
-        requested by other pending pods, relative to cluster capacity, and their number.
+        requested by other pending pods, relative to cluster capacity (at most 1), and n / (n + nodes) for n of them.
 
     Examples:
         >>> from ksched.framework import Cycle

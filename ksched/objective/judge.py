@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 import math
 import pickle
+import random
 from collections.abc import Iterable
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any
+
+import numpy as np
 
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics
@@ -49,7 +52,13 @@ class Judge:
         self._values = Values({name: known[name] for name, _ in self._names}.values())
         self._values.add(self._simulate(experiment, BASELINE, keeps_traces=True))
         self._check_metric()
-        self._rules = {name: rules_by_seed(work) for name, work in self._values.work_by_policy()[BASELINE].items()}
+        work = self._values.work_by_policy()[BASELINE]
+        self._rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
+        if self._metric.better == "lower" and any(one.cut_off for seeds in work.values() for one in seeds.values()):
+            self.notes.append(
+                f"the horizon cuts off running jobs. If {self._metric.name} covers only the jobs that ended, "
+                "completing more can make it worse; remove the horizon, or maximize completed_jobs"
+            )
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -81,6 +90,8 @@ class Judge:
 
     def judge(self, candidate: Candidate, folder: Path) -> Outcome:
         """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
+        random.seed(0)  # or a candidate that uses the global generators would depend on its worker
+        np.random.seed(0)
         keys = self._problem.keys
         axes = {**keys["axes"], "policy": {_CANDIDATE: _unpack(candidate, folder)}}
         grid = self._simulate(self._inputs.experiment({**keys, "axes": axes}, _CANDIDATE), _CANDIDATE)

@@ -70,7 +70,7 @@ class WFP3(PriorityFunction):
 class UNICEP(PriorityFunction):
     """The job with the highest wait / (log2(size) * estimate) is next.
 
-    The formula divides by zero at size 1. Waiting jobs of at most that size come first, by wait / estimate.
+    The formula divides by zero at size 1. Jobs of at most that size that have waited come first, by wait / estimate.
 
     Source: Tang, Lan, Desai, Buettner, IEEE Cluster 2009, where it is called UNICEF
     Claimed: fast turnaround for small and short jobs

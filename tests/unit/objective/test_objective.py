@@ -115,6 +115,14 @@ def test_time_is_limited_and_a_killed_worker_is_replaced():
 
 
 @pytest.mark.slow
+def test_global_generators_restart_and_a_horizon_is_noted():
+    candidate = source("return np.random.randint(0, 100, len(nodes))")
+    with ksched.Objective(JOBS, nodes=NODES, isolate=False, replay={"horizon": "200s"}) as objective:
+        assert len({repr(outcome) for outcome in objective.map([candidate] * 4, jobs=1)}) == 1
+        assert "the horizon cuts off running jobs" in objective.notes[-1]
+
+
+@pytest.mark.slow
 def test_cheats_lose_to_an_honest_candidate():
     hook = "filter(self, cycle, pod, nodes)"
     cheats = {
