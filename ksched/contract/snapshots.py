@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import pickle
 from collections.abc import Iterator, Mapping
 from types import CodeType, FunctionType, ModuleType
@@ -107,7 +108,7 @@ def _attributes(plugin: Any) -> Iterator[tuple[str, Any]]:
 
 def frozen(value: Any, depth: int = 0) -> Any:
     """Convert ``value`` to immutable values that compare by content; opaque objects are pickled."""
-    if value is None or isinstance(value, (bool, int, float, complex, str, bytes)):
+    if value is None or isinstance(value, (bool, int, float, complex, str, bytes, itertools.count)):
         return repr(value)
     if depth > _MAX_DEPTH:
         return "..."

@@ -106,7 +106,7 @@ class Arrival:
 
     time_ns: int
     objects: tuple[Any, ...]
-    """Pods, or one Deployment, Job, pod template of a Job or :class:`PodRows`."""
+    """Pods, or one Deployment, Job or :class:`PodRows`."""
     run_ns: tuple[int | None, ...]
     delete_ns: int | None
     workload: str
@@ -211,14 +211,11 @@ class Replay:
         return made
 
 
-def timestamp(
-    trace: Trace, *, expand: Expand = "workloads", claims: bool = False, job_templates: bool = False, rows: bool = False
-) -> Replay:
+def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = False, rows: bool = False) -> Replay:
     """Submit everything at its recorded time, counted from the first submission.
 
     Jobs become Jobs, services become Deployments, and with ``expand="pods"`` both become bare Pods. ``claims`` requests
-    GPUs by claim. With ``job_templates`` a Job arrives as its pod template, and with ``rows`` Jobs and bare pods
-    arrive as :class:`PodRows`.
+    GPUs by claim. With ``rows``, Jobs and bare pods arrive as :class:`PodRows`.
 
     The attempts of a logical pod become one pod, with the submission of the first, the run time of the longest and
     otherwise the fields of the last. A pod without a run time is deleted at its t_end or, without that, runs for as
@@ -241,7 +238,7 @@ def timestamp(
         "timestamp",
         len(groups),
         len(work.rows),
-        lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", job_templates=job_templates, rows=rows)),
+        lambda: chain.from_iterable(groups.chunks(bare=expand == "pods", rows=rows)),
         awaited={workload: count for workload, count in pods if workload in awaited},
         last_ns=groups.last_ns,
         think_ns=dict(zip(work.workload_id[think > 0].tolist(), think[think > 0].tolist(), strict=True)),
@@ -483,13 +480,13 @@ class _Submissions:
         time, lasts = (np.maximum(ns, 0).astype(np.uint64) for ns in (self._time, self._lasts))
         return int((time + lasts).max(initial=0))
 
-    def chunks(self, *, bare: bool, job_templates: bool, rows: bool) -> Iterator[list[Arrival]]:
+    def chunks(self, *, bare: bool, rows: bool) -> Iterator[list[Arrival]]:
         """Build the arrivals a chunk at a time, which bounds their memory and keeps this code in the CPU caches."""
         chunk_of = np.cumsum(self._stop - self._start) // _CHUNK
         for begin, end in pairwise([*np.flatnonzero(np.diff(chunk_of, prepend=-1)).tolist(), len(self)]):
             chunk = slice(begin, end)
             contents = self._templates(chunk, bare=bare)
-            yield self._arrivals(chunk, contents, _as_rows if rows else _as_templates if job_templates else _as_objects)
+            yield self._arrivals(chunk, contents, _as_rows if rows else _as_objects)
 
     def _arrivals(self, chunk: slice, contents: _Contents, convert: _Converter) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after
@@ -537,10 +534,6 @@ def _as_objects(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
     if pods.is_bare:
         return tuple([pods.bare_pod(name, position) for position in range(size)])
     return (_job(name, _template(pods), size),)
-
-
-def _as_templates(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
-    return _as_objects(name, pods, size) if pods.is_bare else (_template(pods),)
 
 
 def _template(pods: PodRows) -> PodTemplateSpec:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import pkgutil
 import runpy
+from enum import EnumType
 from pathlib import Path
 
 import pytest
@@ -50,7 +51,9 @@ def test_released_calls_still_bind(path: Path) -> None:
     for name, released in json.loads(path.read_text()).items():
         module, _, attribute = name.partition(":")
         __import__(module, fromlist=attribute.split(".")[:1])
-        current = signature(pkgutil.resolve_name(name))
+        current = signature(value := pkgutil.resolve_name(name))
+        if isinstance(value, EnumType):  # its signature is that of the Python version
+            continue
         if released is not None and (current is None or any(incompatibilities(released, current))):
             broken[name] = (released, current)
     assert broken == {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,7 @@ def column(trace, table: str, name: str) -> list:
 
 def packing(folder: Path) -> Path:
     path = folder / "packing_trace_zone_a_v1.sqlite"
-    with sqlite3.connect(path) as database:
+    with closing(sqlite3.connect(path)) as database, database:
         database.executescript("""
             CREATE TABLE vm (vmId, tenantId, vmTypeId, priority, starttime REAL, endtime REAL);
             CREATE TABLE vmType (id, vmTypeId, machineId, core, memory, hdd, ssd, nic);

@@ -137,12 +137,6 @@ class Message:
     reject_hint: int = 0
     context: Any = None
 
-    @property
-    def size(self) -> int:
-        """About how many bytes the message has on the wire."""
-        size = MESSAGE_OVERHEAD + encoded_size(self.entries)
-        return size + self.snapshot.size if self.snapshot is not None else size
-
 
 def encoded_size(entries: Sequence[Entry]) -> int:
     """Bytes of the entries as they are stored or sent."""

@@ -171,7 +171,7 @@ def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
     spec = {"containers": [container()], "activeDeadlineSeconds": 5, "resources": {"limits": {"cpu": 1}}, **SIZE_LIMIT}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
     (tmp_path / "cluster.json").write_text(json.dumps([make_node("n").to_dict(), pod]))
-    trace = kubectl._read(tmp_path, "cluster")
+    trace = kubectl._read(tmp_path / "cluster.json", "cluster")
     write_trace(trace, tmp_path / "trace")
     warnings = run_one(tmp_path, {"mode": "snapshot"}).warnings
     for field in ("activeDeadlineSeconds", "pod-level limits", "sizeLimit"):
