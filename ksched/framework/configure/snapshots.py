@@ -34,6 +34,8 @@ _LIBRARIES = frozenset({"site-packages", "dist-packages"})
 _CACHED_FUNCTION = type(functools.cache(len))
 _DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
 """Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""
+_LAZY_ANNOTATIONS = ("__annotate_func__", "__annotations_cache__")
+"""From Python 3.14 on. The function refers to the whole namespace of its class."""
 
 
 class Identity(NamedTuple):
@@ -224,7 +226,7 @@ class _Fingerprint:
         return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
 
     def _class_parts(self, cls: type) -> list[Any]:
-        members = {name: member for name, member in vars(cls).items() if not name.startswith(_DERIVED)}
+        members = {name: one for name, one in vars(cls).items() if not name.startswith(_DERIVED + _LAZY_ANNOTATIONS)}
         return [cls.__name__, cls.__bases__, members, vars(cls).get("__pydantic_fields__")]
 
     def _function_parts(self, function: FunctionType) -> list[Any]:

@@ -30,8 +30,6 @@ NONE = 0
 
 # Bytes of an encoded entry beside its payload: tags, type, a term and an index of usual length, payload length.
 ENTRY_OVERHEAD = 16
-# Bytes of an encoded message beside its entries and snapshot.
-MESSAGE_OVERHEAD = 32
 
 
 class EntryType(Named):
