@@ -247,7 +247,8 @@ def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], flo
         held = sum(pod[column] for pod in run.holding(time) if pod["node"] in names)
         total = sum(capacity(node, column) for node in nodes)
         share = 100 * held / total if total else 0
-        peak = max(peak, share)
+        if following > time or not (run.scenario.windowed or run.scenario.replicates):  # a window excludes its end
+            peak = max(peak, share)
         mean += share * (following - time) / end_us
         offered_s += total / 1000 * (following - time) / US
     if not offered_s:

@@ -40,6 +40,8 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a window's goodput leaves out lost checkpoints": (10366, "bare_pods usage memory_pressure checkpoints window"),
+    "a window's peak leaves out the horizon's instant": (10505, "horizon window"),
     "elastic gangs run below their submitted size": (1, "gangs partial_gangs marginal_gain scaling"),
     "a retried status write does not undo a later one": (
         1318,

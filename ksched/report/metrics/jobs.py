@@ -63,7 +63,8 @@ def _useful_work(run: RunTables, resource: str) -> float:
     pods = run.with_warm_up.pods
     began, ended = 1e6 * seconds(pods["t_running_us"]), 1e6 * end_seconds(run.with_warm_up)
     share = measured_us(run, began, ended) / np.maximum(ended - began, 1)
-    share *= pods["replica"].to_numpy() >= 0  # the added pods of an elastic job have no work of their own
+    # The checkpoints of a lost replica are worthless, and the added pods of an elastic job have no work of their own.
+    share *= np.append(run.with_warm_up.replicas["useful_s"] > 0, False)[run.with_warm_up.replica_rows]
     return float(f"{(share * pods['useful_s'] * pods[REQUEST[resource]]).sum() / 1000:.12g}")
 
 
