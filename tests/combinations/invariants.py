@@ -101,6 +101,14 @@ def gangs(run: Observed):
                 for pod in bound
                 if pod["t_scheduled_us"] <= time + lag and (pod["t_finished_us"] or end_of(pod) >= time - lag)
             }
+            # With latencies, a member can be preempted while its binding is under way.
+            members |= {
+                pod["replica"]
+                for pod in (run.pods(job) if lag and time in starts else ())
+                if pod["t_scheduled_us"] is None
+                and pod["outcome"] == "preempted"
+                and pod["t_create_us"] <= time <= end_of(pod) + lag
+            }
             active = time in starts or any(pod["t_scheduled_us"] <= time < end_of(pod) for pod in bound)
             if active and len(members) < job.gang_min and time + lag <= run.end_us:
                 yield f"{job.name} has {len(members)} of {job.gang_min} members at {time / US} s"
