@@ -10,7 +10,7 @@ import numpy as np
 
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.capacity import Capacity, Placement, count_on_devices
 from ksched.framework.jobs.node_request import Fit, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.store import Job, JobStore
@@ -224,10 +224,18 @@ class Planner:
                 return dict.fromkeys(range(table.n), f"{status.plugin} rejects it: {'; '.join(status.reasons)}")
             first = evaluation.filter(None).first
             verdicts = {row: framework.verdicts[first.item(row)] for row in rows if first[row] != PASSES}
-        return {
-            row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"
-            for row, verdict in verdicts.items()
-        }
+            found = {
+                row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"
+                for row, verdict in verdicts.items()
+            }
+            if self.capacity.shares_gpus and pod.gpu is not None:
+                # The search went by free totals, but pods are admitted only where single devices can hold them.
+                is_short = np.bincount(np.array(rows, np.intp), minlength=table.n) > count_on_devices(
+                    pod, NodeView(table)
+                )
+                for row in is_short.nonzero()[0].tolist():
+                    found.setdefault(row, f"node {table.node_names[row]} has too few free GPUs")
+        return found
 
 
 def _apply_sizes(plan: JobPlan, jobs: JobTable, sizes: Any) -> None:

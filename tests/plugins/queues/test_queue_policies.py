@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+import ksched
 from tests.unit.experiments.small import S, columns, make_trace, run_one
 
 QUEUES = "ksched_plugins.queues"
@@ -93,3 +94,12 @@ def test_a_gang_has_room_made_for_all_of_it(tmp_path):
     gang = [job(3, 2, workload_id=9, index=i) for i in range(3)]
     jobs = [job(0, 10, workload_id=0), job(0, 11, workload_id=1), job(0, 12, workload_id=2), *gang]
     assert ends(tmp_path, REMAINING, jobs, [{"cpu_milli": 8e3}] * 3, gangs=True) == [12, 13, 14, 5]
+
+
+@pytest.mark.parametrize("seed", [6, 12])
+@pytest.mark.slow
+def test_nothing_is_preempted_for_whole_gpus_that_shares_still_occupy(seed):
+    workload, replay = {"generate": {"nodes": 12, "pods": 80, "seed": seed}}, {"estimates": "run-time"}
+    keys = {"replay": replay | {"expand": "pods"}, "on_preemption": "resume", "jobs": 1, "progress": False}
+    jobs = ksched.evaluate(["ShortestRemainingTime"], workload, **keys).table("jobs")
+    assert set(jobs["state"]) <= {"completed", "deleted"}
