@@ -242,7 +242,7 @@ def check_place(document: Document, keys: type[BaseModel]) -> None:
                 raise InputError(
                     f"this is an option of the {what}",
                     where=document.where((name,)),
-                    hint=f"put it there: '{place.format(name)}'",
+                    hint=f"put it there: '{place.format(name)}'; in Python, pass {what}={{{name!r}: ...}}",
                 )
 
 
