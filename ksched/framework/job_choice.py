@@ -71,7 +71,6 @@ class JobChooser:
     window = WINDOW
     saves_work = False
     _version: object = None
-    _shapes = 0
 
     def choose(self, state: dict[str, Float32Array], mask: BoolArray) -> int:
         """Choose the job to start next.
@@ -121,12 +120,11 @@ class JobChooser:
     def _shape_shares(self, capacity: Capacity, nodes: NodeView) -> FloatArray:
         """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
         table = capacity.table
-        if (version := (capacity.resources, table.structure, table.logs[NODE].position)) != self._version:
+        version = len(capacity.examples), table.structure, table.logs[NODE].position  # a new resource is a new shape
+        if version != self._version:
             total = np.maximum([*nodes.allocatable_of((CPU, MEMORY)).sum(1), nodes.devices.count.sum()], 1)
             units = [[name == CPU, name == MEMORY, GPUS_PER_UNIT.get(name, 0.0)] for name in capacity.resources]
-            self._version, self._unit_shares, self._shapes = version, np.array(units) / total, 0
-        if self._shapes != len(capacity.examples):
-            self._shapes, self._shares = len(capacity.examples), capacity.requests @ self._unit_shares
+            self._version, self._shares = version, capacity.requests @ (np.array(units) / total)
         return np.asarray(self._shares)
 
 

@@ -136,7 +136,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
                 self._setups.popitem()
             self._setups[number] = setup = setup_of(self._with_agent(spec))
             setup.trace().kept_results = {}
-        self._spec, self._setup = spec, replace(self._setups[number], seed=spec.seed)
+        self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
+        self._setup = replace(self._setups[number], seed=spec.seed)
         self._taken, self._earned = list[int](), 0.0
         try:
             with watching_for_handovers():
@@ -171,7 +172,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
     def _replay(self) -> RunT:
         """Simulate the episode up to the present. Both paths give the same states, so the actions stay valid."""
         self.close()
-        spec, setup = replace(self._spec, plugin_hashes={}), self._setup  # its plugins are loaded and cannot change
+        spec, setup = self._spec, self._setup
         direct = not (self._needs_full_model or any(full_model_reasons(setup)))
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero:
@@ -186,8 +187,16 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         if run.mask is not None:
             invalid = not is_valid(action, run.mask)
             elapsed, waited = run.advance(action)
-            times, nodes = (elapsed / SECOND, waited / SECOND), NodeView(simulation.scheduler.cache.table)
-            step = Step(len(self._taken) + 1, run.decision, *times, run.waiting(), simulation.pods, nodes, run.job)
+            step = Step(
+                number=len(self._taken) + 1,
+                decision=run.decision,
+                elapsed_s=elapsed / SECOND,
+                waited_s=waited / SECOND,
+                waiting=run.waiting(),
+                pods=simulation.pods,
+                nodes=NodeView(simulation.scheduler.cache.table),
+                job=run.job,
+            )
             reward = self._reward.after(step)
         (state, info), over = self._observe(run), run.mask is None
         info["invalid_action"] = invalid

@@ -74,7 +74,7 @@ class _NodeRun(PausedRun):
         if is_valid(action, self.mask):
             place, top, kept = self._ranked.index(action), self._top, self._scheduler.config.candidates
             decision.node, decision.score = top.nodes[place], top.totals[place]
-            decision.top = top.select([place, *(rank for rank in range(len(top))[:kept] if rank != place)][:kept])
+            decision.top = top.select([place, *range(place), *range(place + 1, len(top))][:kept])
             self._scheduler.decide(self._considered)
         else:
             self._scheduler.decline(self._considered, _NOT_CHOSEN)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Protocol
 
@@ -64,8 +64,7 @@ class Episode:
     @cached_property
     def reference(self) -> RunTables:
         """Those of the same run without the agent."""
-        output = simulate(replace(self.spec, plugin_hashes={}), lambda done, total: None)
-        return RunTables(InMemoryRun.of(self.spec, output))
+        return RunTables(InMemoryRun.of(self.spec, simulate(self.spec, lambda done, total: None)))
 
     def did_less_work(self, *, only_services: bool = False) -> bool:
         """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""

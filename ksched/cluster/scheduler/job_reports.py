@@ -39,6 +39,7 @@ class JobReports:
         self.as_attempts = True
         """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""
         self.reports_waits = True
+        """False if nothing reads why jobs wait."""
         self.attempts: dict[str, int] = {}
         """Attempts of pods that are outside the scheduling queue, by uid."""
         self.latest: tuple[JobPlan, JobTable] | None = None
