@@ -152,7 +152,7 @@ def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
                 raise InputError(f"column {percent}: {row[percent]!r} is not a finite number", where=where)
         run = tuple(original(row[name]) for name in KEYS)
         if run in found:
-            hint = "leave one line a run: which of them counts cannot be told"
+            hint = "keep one line for each run"
             raise InputError(f"the run {', '.join(run)} is in this file twice", where=where, hint=hint)
         found[run] = row
     if not found:

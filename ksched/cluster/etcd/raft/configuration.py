@@ -71,7 +71,7 @@ class Configuration:
         return indexes[(len(indexes) - 1) // 2]
 
     def vote_result(self, votes: Mapping[int, bool]) -> VoteResult:
-        """Whether a majority said yes, still may, or cannot any more. Without voters the vote is won."""
+        """Return whether the vote is won, pending or lost. Without voters it is won."""
         granted = sum(1 for voter in self.voters if votes.get(voter))
         missing = sum(1 for voter in self.voters if voter not in votes)
         majority = len(self.voters) // 2 + 1

@@ -70,8 +70,10 @@ def broadcast_append(raft: Raft) -> None:
 
 
 def send_append(raft: Raft, to: int, *, even_empty: bool = True) -> bool:
-    """Sends the next entries, or a snapshot if the log no longer has them. Without ``even_empty`` only if there are
-    any. Returns whether something was sent."""
+    """Send the next entries, or a snapshot if they were compacted. Return whether a message was sent.
+
+    An append without entries is sent only with ``even_empty``.
+    """
     progress = raft.tracker.progress[to]
     if progress.is_paused():
         return False
@@ -149,8 +151,8 @@ def handle_append_response(raft: Raft, m: Message, progress: Progress) -> None:
 
 
 def _handle_rejection(raft: Raft, m: Message, progress: Progress) -> None:
-    """The follower has no such entry before the ones we sent. It told us where its log may match ours, which saves
-    probing one index after the other: entries of ours with a term above its hint's cannot be in its log."""
+    """Handle a rejected append. The follower's hint saves probing each index in turn: the leader's entries with a
+    term above the hint's cannot be in the follower's log."""
     hint = m.reject_hint
     if m.log_term:
         hint, _ = raft.log.find_conflict_by_term(hint, m.log_term)

@@ -36,7 +36,7 @@ class Ready:
     4. ``committed_entries`` are applied, after the snapshot if there is one; ``read_states`` are served.
 
     The snapshot in a SNAP message may be replaced by a newer one, and should be where the configuration has changed
-    since: a follower that is not in the snapshot's configuration does not take it. Whether it arrived is told by
+    since: a follower that is not in the snapshot's configuration does not take it. Report its arrival with
     ``RawNode.report_snapshot``.
 
     Then ``RawNode.advance`` is called. Fields without news are None or empty.
