@@ -10,8 +10,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+from ksched.common.files import file_sha256
 from ksched.errors import InputError
-from ksched.experiments.identity import file_sha256
 from ksched.experiments.policy import PolicyFragment
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.feature import Setup

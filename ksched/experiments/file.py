@@ -33,6 +33,7 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from ksched.common import limits
+from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.documents.yaml_dialect import dump
@@ -265,11 +266,10 @@ def _other_experiments(path: Path) -> str:
 def _known(document: Document, key: str, names: list[str], known: Iterable[str]) -> tuple[str, ...]:
     for i, name in enumerate(names):
         if name not in known:
-            guess = nearest(name, known)
             raise InputError(
                 f"there is no {key.removesuffix('s')} {name!r}",
                 where=document.where((key, i)),
-                hint=f"did you mean {guess!r}?" if guess else f"known: {', '.join(known)}",
+                hint=did_you_mean(name, known) or f"known: {', '.join(known)}",
             )
     return tuple(dict.fromkeys(names))
 
@@ -383,11 +383,10 @@ def _explicit_target(document: Document, name: str, raw: dict[str, Any], at: Key
             )
     target = raw["target"]
     if target not in TARGETS:
-        guess = nearest(str(target), TARGETS)
         raise InputError(
             f"axis {name!r} cannot target {target!r}",
             where=document.where((*at, "target")),
-            hint=f"did you mean {guess!r}?" if guess else f"one of: {', '.join(TARGETS)}",
+            hint=did_you_mean(str(target), TARGETS) or f"one of: {', '.join(TARGETS)}",
         )
     if name not in LATER_TARGETS and _target(name) not in (None, target):
         raise InputError(f"axis {name!r} targets {name!r}, nothing else", where=document.where((*at, "target")))

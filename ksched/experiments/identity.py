@@ -10,7 +10,6 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from ksched._version import __version__
@@ -28,12 +27,6 @@ def canonical_json(value: Any) -> str:
 def sha256(data: str | bytes) -> str:
     """Hexadecimal SHA-256 of a text (as UTF-8) or of bytes."""
     return hashlib.sha256(data.encode() if isinstance(data, str) else data).hexdigest()
-
-
-def file_sha256(path: Path) -> str:
-    """Hexadecimal SHA-256 of a file."""
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def run_identity(

@@ -16,8 +16,9 @@ from typing import Any, Self
 
 from pydantic import ConfigDict, Field, NonNegativeInt, model_validator
 
+from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure import configuration, registry
 from ksched.framework.protocols import POINTS, implements
@@ -201,9 +202,10 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
 
 def _profile_file(path: Path, where: str) -> dict[str, Any]:
     if not path.is_file():
-        guess = nearest(path.name, [p.name for p in path.parent.glob("*.yaml")])
         raise InputError(
-            f"there is no profile file {path}", where=where, hint=f"did you mean {guess!r}?" if guess else None
+            f"there is no profile file {path}",
+            where=where,
+            hint=did_you_mean(path.name, [p.name for p in path.parent.glob("*.yaml")]),
         )
     document = configuration.read(path)
     configuration.parse(document)

@@ -18,8 +18,8 @@ from typing import Any
 
 import pyarrow as pa
 
+from ksched.common.files import file_sha256
 from ksched.errors import InputError
-from ksched.experiments.identity import file_sha256
 from ksched.result_directory.layout import SCHEMA_VERSION, ResultDirectory, read_json
 from ksched.runs.recording.columns import TableFile, write_table
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.framework.configure.profile import Profile
 from ksched.framework.protocols import has_method
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
@@ -33,7 +34,6 @@ def check_node_labels(plugins: Iterable[Any], labels: Callable[[], Collection[st
 def check_node_label(user: str, key: str, known: Collection[str], *, where: str) -> None:
     """Raise InputError unless ``key``, which ``user`` needs, is a ``known`` label or the column of one."""
     if resolve_label(key, known) not in known:
-        guess = nearest(key, [*known, *(column for column, label in NODE_LABELS.items() if label in known)])
         choices = (
             f"give the nodes that label (in a node table, a column 'labels' with values such as {key}=a), "
             f"or use one of {', '.join(sorted(known))}"
@@ -41,7 +41,8 @@ def check_node_label(user: str, key: str, known: Collection[str], *, where: str)
         raise InputError(
             f"{user} needs the node label {key!r}, which no node has",
             where=where,
-            hint=f"did you mean {guess!r}?" if guess else choices,
+            hint=did_you_mean(key, [*known, *(column for column, label in NODE_LABELS.items() if label in known)])
+            or choices,
         )
 
 

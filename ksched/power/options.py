@@ -9,8 +9,8 @@ from typing import Annotated, Any
 import yaml
 from pydantic import AfterValidator, Field, model_validator
 
+from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
-from ksched.errors import nearest
 
 HOURS = 24
 Watts = Annotated[float, Field(ge=0)]
@@ -29,8 +29,7 @@ def _known_machine(machine: str | Curve) -> str | Curve:
     if isinstance(machine, str):
         known = [*published()["per_thread"], *published()["machines"]]
         if machine not in known:
-            guess = nearest(machine, known)
-            hint = f"did you mean {guess!r}?" if guess else f"write [idle, full] in watts, or one of {', '.join(known)}"
+            hint = did_you_mean(machine, known) or f"write [idle, full] in watts, or one of {', '.join(known)}"
             raise ValueError(f"no power curve is known for {machine!r}; {hint}")
         return machine
     return _curve(machine)

@@ -13,7 +13,8 @@ from pathlib import Path
 import pyarrow.parquet as pq
 from pyarrow import ArrowInvalid
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.result_directory.layout import TABLES
 
 PREFIX = "axis_"
@@ -48,16 +49,14 @@ def axis_values(only: Iterable[str]) -> Iterator[tuple[str, str]]:
 def check_axis(axes: Collection[str], name: str, *, where: str) -> None:
     """InputError with the nearest name unless there is an axis called ``name``."""
     if name not in axes:
-        guess = nearest(name, axes)
-        hint = f"did you mean {guess!r}?" if guess else f"axes of this experiment: {', '.join(axes)}"
+        hint = did_you_mean(name, axes) or f"axes of this experiment: {', '.join(axes)}"
         raise InputError(f"there is no axis {name!r}", where=where, hint=hint)
 
 
 def check_value(axis: str, values: Collection[str], name: str, *, where: str) -> None:
     """InputError with the nearest name unless the axis has a value called ``name``."""
     if name not in values:
-        guess = nearest(name, values)
-        hint = f"did you mean {guess!r}?" if guess else f"values of this axis: {', '.join(list(values)[:_LISTED])}"
+        hint = did_you_mean(name, values) or f"values of this axis: {', '.join(list(values)[:_LISTED])}"
         raise InputError(f"axis {axis!r} has no value {name!r}", where=where, hint=hint)
 
 

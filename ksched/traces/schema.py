@@ -7,7 +7,6 @@ trace's zero, cpu is in millicores and memory in bytes. Null means unknown; ther
 from __future__ import annotations
 
 import enum
-import hashlib
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
@@ -16,6 +15,7 @@ import pyarrow as pa
 from pydantic import Field
 
 from ksched.common import nouns
+from ksched.common.files import file_sha256
 from ksched.common.options import Options
 
 
@@ -401,9 +401,7 @@ class SourceFile(Options):
     @classmethod
     def of(cls, path: Path) -> SourceFile:
         """Describe the current contents of a file."""
-        with path.open("rb") as file:
-            digest = hashlib.file_digest(file, "sha256").hexdigest()
-        return cls(name=path.name, sha256=digest, bytes=path.stat().st_size)
+        return cls(name=path.name, sha256=file_sha256(path), bytes=path.stat().st_size)
 
 
 class Manifest(Options):

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.nouns import did_you_mean
 from ksched.documents import KeyPath
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
@@ -207,8 +208,7 @@ def shape_of(
     elif group.like in known:
         shape = known[group.like]
     else:
-        guess = nearest(group.like, known)
-        hint = f"did you mean {guess!r}?" if guess else f"there are {', '.join(sorted(known)[:10]) or 'no nodes'}"
+        hint = did_you_mean(group.like, known) or f"there are {', '.join(sorted(known)[:10]) or 'no nodes'}"
         raise InputError(
             f"node group {name!r} is like node {group.like!r}, which does not exist", where=where, hint=hint
         )

@@ -10,8 +10,9 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.nouns import did_you_mean
 from ksched.documents import KeyPath
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.features.faults.injector import FaultRecord, Faults
 from ksched.features.faults.kinds import ApiserverRestart
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate
@@ -175,12 +176,11 @@ def _check_nodes(fault: OfNodes, nodes: list[Node], setup: Setup, path: KeyPath)
         )
     for location, noun, value, known in wanted:
         if value not in known:
-            guess = nearest(str(value), known)
             listed = ", ".join(sorted(known)[:10]) or "none: no node has such a label"
             raise InputError(
                 f"there is no {noun} {value!r}",
                 where=setup.where(location),
-                hint=f"did you mean {guess!r}?" if guess else f"there are {listed}" if known else listed,
+                hint=did_you_mean(str(value), known) or (f"there are {listed}" if known else listed),
             )
     raise InputError("no node matches all selectors", where=setup.where(path))
 
@@ -198,10 +198,9 @@ def _check_checkpoints(setup: Setup, expand: str) -> None:
                 hint="'expand: pods' makes bare pods: leave 'kind' out" if bare else f"kinds are {', '.join(kinds)}",
             )
         if rule.queue is not None and rule.queue not in (known := _queues(setup.trace())):
-            guess = nearest(rule.queue, known)
             listed = f"there are {', '.join(sorted(known)[:10])}" if known else "the trace names none"
             raise InputError(
                 f"there is no queue {rule.queue!r}",
                 where=setup.where((*path, "queue")),
-                hint=f"did you mean {guess!r}?" if guess else listed,
+                hint=did_you_mean(rule.queue, known) or listed,
             )

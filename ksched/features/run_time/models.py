@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod
+from ksched.common.nouns import did_you_mean
 from ksched.documents import read_document
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.features.run_time.options import Neighbours, Pairs
 from ksched.objects.resources import CPU
 from ksched.traces.rows import Rows, read_csv
@@ -167,11 +168,10 @@ class MeasuredPairs:
         self._where = where
         models = {measured.gpu_model for measured in speeds}
         if self._reference is not None and self._reference not in models:
-            guess = nearest(self._reference, models)
             raise InputError(
                 f"nothing was measured on {reference!r}",
                 where=where,
-                hint=f"did you mean {guess!r}?" if guess else f"GPU models there: {', '.join(sorted(models))}",
+                hint=did_you_mean(self._reference, models) or f"GPU models there: {', '.join(sorted(models))}",
             )
 
     @classmethod

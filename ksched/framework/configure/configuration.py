@@ -11,10 +11,11 @@ from typing import Any, NamedTuple, Self
 from pydantic import AliasGenerator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 from pydantic.alias_generators import to_camel, to_snake
 
+from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.common.times import parse_go_duration
 from ksched.documents import Document, described, load_documents, read_document, validated
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
@@ -189,8 +190,7 @@ class ClientRateLimit(NamedTuple):
     def of(cls, connection: dict[str, Any]) -> Self:
         """Read ``clientConnection``, where zero means the default. Raise ValueError for an invalid value."""
         for key in (key for key in connection if key not in _CONNECTION_KEYS):
-            guess = nearest(str(key), _CONNECTION_KEYS)
-            choices = f"did you mean {guess!r}?" if guess else f"the keys are {', '.join(_CONNECTION_KEYS)}"
+            choices = did_you_mean(str(key), _CONNECTION_KEYS) or f"the keys are {', '.join(_CONNECTION_KEYS)}"
             raise ValueError(f"unknown key {key!r}; {choices}")
         qps, burst = (connection.get(key) or default for key, default in cls._field_defaults.items())
         if type(qps) not in (int, float) or not math.isfinite(qps) or 0 < qps < _MIN_QPS:

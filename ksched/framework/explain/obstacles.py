@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ksched.errors import InputError, PluginError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError, PluginError
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.status import Code, Status
 from ksched.objects import PODS
@@ -153,8 +154,7 @@ def find_obstacles(
     for name in names:
         row = explainer.table.index.get(name)
         if row is None:
-            guess = nearest(name, explainer.names)
-            raise InputError(f"there is no node {name!r}", hint=f"did you mean {guess!r}?" if guess else None)
+            raise InputError(f"there is no node {name!r}", hint=did_you_mean(name, explainer.names))
         found[name] = tuple(_on(explainer, blocked, row))
     return found
 

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from ksched.errors import InputError, nearest
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
 from ksched.framework.configure.registry import PluginClass
@@ -56,8 +57,7 @@ def with_args(profile: Profile, args: Mapping[str, Mapping[str, Any]]) -> Profil
     merged = {name: dict(given) for name, given in profile.args.items()}
     for name, more in args.items():
         if name not in known:
-            guess = nearest(name, known)
-            hint = f"did you mean {guess!r}?" if guess else f"plugins: {', '.join(known)}"
+            hint = did_you_mean(name, known) or f"plugins: {', '.join(known)}"
             raise InputError(f"the profile has no plugin {name!r}", hint=hint)
         merged[name] = {**merged.get(name, {}), **more}
     return replace(profile, args=merged)

@@ -18,9 +18,10 @@ from pydantic import (
     model_validator,
 )
 
+from ksched.common.nouns import did_you_mean
 from ksched.common.options import CamelOptions
 from ksched.documents import Document, read_documents, validated
-from ksched.errors import InputError, nearest
+from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.options import (
     DEFAULT_INTERVAL,
     DEFAULT_PROTECTIONS,
@@ -133,8 +134,7 @@ def _check_keys(model: type[BaseModel], data: Mapping[str, Any]) -> None:
     known = [field.alias or name for name, field in model.model_fields.items()]
     for key in data:
         if key not in known and key not in model.model_fields:
-            guess = nearest(str(key), known)
-            advice = f"did you mean {guess!r}?" if guess else f"known keys: {', '.join(sorted(known))}"
+            advice = did_you_mean(str(key), known) or f"known keys: {', '.join(sorted(known))}"
             error = ValueError(f"unknown key; {advice}")
             raise ValidationError.from_exception_data(
                 model.__name__, [{"type": "value_error", "loc": (key,), "input": data, "ctx": {"error": error}}]
