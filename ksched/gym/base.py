@@ -154,16 +154,21 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
 
         Raises:
             gymnasium.error.ResetNeeded: No episode is in progress.
+            InputError: The action or the reward is not a number.
         """
         if self._run is None:
             raise gymnasium.error.ResetNeeded("the episode is over: call reset()")
         try:
+            slot = int(action)
+        except (TypeError, ValueError):
+            raise InputError(f"action {action!r}: expected a number from 0 to {self._actions - 1}") from None
+        try:
             with watching_for_handovers():
-                transition = self._step(self._run, int(action))
+                transition = self._step(self._run, slot)
         except NeedsFullModel:
             self._needs_full_model = True
-            transition = self._step(self._replay(), int(action))
-        self._taken.append(int(action))
+            transition = self._step(self._replay(), slot)
+        self._taken.append(slot)
         self._earned += transition[1]
         if transition[2] or transition[3]:
             self.close()

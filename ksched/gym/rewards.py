@@ -96,7 +96,11 @@ class PerStep:
 
     def after(self, step: Step) -> float:
         """See :class:`Reward`."""
-        return float(self.function(step))
+        reward = self.function(step)
+        try:
+            return float(reward)
+        except (TypeError, ValueError):
+            raise InputError(f"the function returned {reward!r}, expected a number", where="reward") from None
 
     def at_end(self, episode: Episode) -> float:
         """Nothing is added."""
@@ -171,6 +175,8 @@ def reward_of(given: str | Callable[[Step], float]) -> Reward:
         return PerStep(given)
     if given == WAITING:
         return Waiting()
+    if not isinstance(given, str | Metric):
+        raise InputError(f"expected {WAITING!r}, a metric or a function of the step, not {given!r}", where="reward")
     metric, part = _metric_named(given) if isinstance(given, str) else (given, "")
     if metric.better == "none":
         raise InputError(

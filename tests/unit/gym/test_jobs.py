@@ -176,6 +176,15 @@ def test_an_abandoned_episode_is_freed():
     assert run() is None
 
 
+@pytest.mark.parametrize(
+    ("reward", "action", "message"),
+    [("waiting", None, "from 0 to 32"), (None, 0, "a metric or a function"), (lambda step: "x", 0, "returned 'x'")],
+)
+def test_an_action_or_reward_that_is_no_number_is_refused(reward, action, message):
+    with pytest.raises(InputError, match=message):
+        episode(make(reward=reward), lambda state, mask: action)
+
+
 def test_a_plugin_that_ignores_the_mask_fails():
     class Last(JobChooser):
         name = "Last"
