@@ -125,7 +125,7 @@ class Kubelets:
         node = self._nodes.get(None, node_name)
         if node is not None:
             self._joined(node)
-            self.by_node[node_name].node_status.clear_pressures(node)
+            self.by_node[node_name].node_status.reconcile(node)
         for listener in self.on_machine:
             listener(node_name)
 
@@ -212,6 +212,8 @@ class Kubelets:
             if is_given_up(new) and new.name not in self._silenced:
                 # The node controller missed its heartbeats, and may still be missing them.
                 self._kernel.call_later(_STATUS_PERIOD, self._report_again, new.name)
+            elif is_given_up(old) and not is_given_up(new):
+                self.by_node[new.name].node_status.reconcile(new)
 
     def _report_again(self, node_name: str) -> None:
         if node_name in self.by_node and node_name not in self._silenced:

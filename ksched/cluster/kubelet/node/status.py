@@ -71,11 +71,11 @@ class NodeStatusManager:
         self._pressures: frozenset[str] = frozenset()
         self._is_waiting = False
 
-    def clear_pressures(self, node: Node) -> None:
-        """Withdraw the pressures that were reported before the machine restarted."""
-        reported = (one.type for one in node.status.conditions if one.type in _PRESSED and one.status == "True")
-        self._pressures = frozenset(reported)
-        self.set_pressures(())
+    def reconcile(self, node: Node) -> None:
+        """Report the pressures again if the node shows others, as it may after a restart or a loss of contact."""
+        reported = {one.type for one in node.status.conditions if one.type in _PRESSED and one.status == "True"}
+        if reported != self._pressures:
+            self._patch(self._with_pressures)
 
     def images_changed(self) -> None:
         """Schedule a report of the image list."""
@@ -93,23 +93,20 @@ class NodeStatusManager:
 
     def set_pressures(self, pressures: Collection[str]) -> None:
         """Replace the set of active pressure conditions."""
-        current = frozenset(pressures)
-        if current == self._pressures:
-            return
-        self._pressures = current
-        now = self.kubelet.clock.timestamp()
+        if frozenset(pressures) != self._pressures:
+            self._pressures = frozenset(pressures)
+            self._patch(self._with_pressures)
 
-        def change(node: Node) -> Node:
-            conditions = {condition.type: condition for condition in node.status.conditions}
-            for kind, status, reason, message in _HEALTHY:
-                if kind in current:
-                    status, (reason, message) = "True", _PRESSED[kind]
-                old = conditions.get(kind)
-                if old is None or old.status != status:
-                    conditions[kind] = _condition(kind, status, reason, message, now)
-            return node.replaced(status=node.status.replaced(conditions=tuple(conditions.values())))
-
-        self._patch(change)
+    def _with_pressures(self, node: Node) -> Node:
+        """Set the conditions as they are now: retried writes may arrive late and in any order."""
+        conditions = {condition.type: condition for condition in node.status.conditions}
+        for kind, status, reason, message in _HEALTHY:
+            if kind in self._pressures:
+                status, (reason, message) = "True", _PRESSED[kind]
+            old = conditions.get(kind)
+            if old is None or old.status != status:
+                conditions[kind] = _condition(kind, status, reason, message, self.kubelet.clock.timestamp())
+        return node.replaced(status=node.status.replaced(conditions=tuple(conditions.values())))
 
     def _patch(self, change: Callable[[Node], Node]) -> None:
         self._client.patch(Node, None, self.kubelet.node_name, change, subresource="status")

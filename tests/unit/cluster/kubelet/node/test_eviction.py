@@ -106,3 +106,15 @@ def test_an_evicted_pod_says_why() -> None:
 def test_a_full_disk_is_relieved_in_the_same_way() -> None:
     crowd = Crowd({"a": ("10Gi", "50Gi", 0), "b": ("10Gi", "40Gi", 0)}, "disk")
     assert crowd.evicted(100) == [("a", 10)]
+
+
+@pytest.mark.parametrize(("cut_s", "healed_s", "expected"), [(3, 400, "False"), (3, 100, "True"), (20, 100, "True")])
+def test_a_node_shows_its_present_pressure_after_a_partition(cut_s, healed_s, expected) -> None:
+    crowd = Crowd({"a": ("1Gi", "11Gi", 0)})
+    crowd.cluster.run(cut_s * SECOND)
+    crowd.cluster.kubelets.cut_off("n0")
+    crowd.cluster.run(healed_s * SECOND)
+    crowd.cluster.kubelets.reconnect("n0")
+    crowd.cluster.run((healed_s + 20) * SECOND)
+    assert condition_of(crowd.node().status.conditions, "MemoryPressure").status == expected
+    assert len(crowd.node().spec.taints) == (expected == "True")
