@@ -19,8 +19,8 @@ from .reference import (
 from .scenario import US, Job
 
 TOLERANCE_S = 1e-3
-RESTART_LIMIT = 100
-"""Restarts without progress after which a run may give up."""
+RESTART_LIMIT = 99
+"""Restarts without progress after which a run may give up: the 100th interruption need not lead to one."""
 
 
 def node_capacity(run: Observed):

@@ -108,6 +108,8 @@ class JobLedger:
         """Ask the owner of counted replicas to let the ledger :meth:`follow` one pod's job, or all."""
         self.futile_restarts: Counter[Replica] = Counter()
         """Interruptions of each replica since it last saved work and since any replica ended."""
+        self.has_saved_work = False
+        """Whether an attempt has saved work since this was last reset."""
         self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
         """Names the component behind a use of the eviction API, which the pod's status does not."""
         self.on_bound: list[Callable[[Attempt], object]] = []
@@ -435,6 +437,7 @@ class JobLedger:
             self._pods.worked(attempt.row, useful_ns, wasted_ns, stopped_ns)
             if useful_ns and attempt.replica is not None:
                 self.futile_restarts.pop(attempt.replica, None)
+                self.has_saved_work = True
 
 
 def _job_and_spec(arrival: Arrival) -> tuple[str, SpecInfo]:

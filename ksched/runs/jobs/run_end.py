@@ -95,7 +95,8 @@ class RunEnd:
             self._idle_checks = 0
             self._check_at(now + _DAY)  # sooner when the pod ends
         else:
-            self._idle_checks += 1
+            self._idle_checks = 1 if self._ledger.has_saved_work else self._idle_checks + 1  # as between two checks
+            self._ledger.has_saved_work = False
             self._ledger.follow_all()
             until = max(self._expected_changes()) + SETTLE
             if until > now and not self._has_horizon:

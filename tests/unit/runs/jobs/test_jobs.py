@@ -158,6 +158,16 @@ def test_a_job_that_is_always_descheduled_is_unfinished(tmp_path):
     output = run_one(tmp_path, {}, autoscaling={"descheduler": descheduler})
     ((state, restarts),) = jobs(output, "state", "restarts")
     assert state == "still_running" and 100 <= restarts < 120 and "w0" in output.warnings[0]
+
+
+@pytest.mark.slow
+def test_a_job_that_only_makes_progress_between_two_checks_completes(tmp_path, monkeypatch):
+    monkeypatch.setattr("ksched.runs.jobs.run_end.MAX_IDLE_CHECKS", 10)
+    make_trace(tmp_path, [{"run_us": 1500 * S}])
+    descheduler = {"interval": "100s", "strategies": {"PodLifeTime": {"maxPodLifeTimeSeconds": 50}}}
+    faults = {"checkpoints": [{"every": "10s"}]}
+    output = run_one(tmp_path, {"expand": "workloads"}, autoscaling={"descheduler": descheduler}, faults=faults)
+    assert jobs(output, "state") == [("completed",)] and not output.warnings
     assert set(columns(output, "pods", "outcome", "reason")[:-1]) == {("evicted", "Descheduled")}
 
 
