@@ -40,6 +40,14 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a job that migrates keeps its quota": (
+        13609,
+        "gangs multi_node_jobs taints priorities rack_consolidation kueue reclaim",
+    ),
+    "pressure that ends during a partition is not reported after it": (
+        13453,
+        "replicas gangs gpus dependencies preferred_rack usage memory_pressure run_time_model node_partition",
+    ),
     "a window's goodput leaves out lost checkpoints": (10366, "bare_pods usage memory_pressure checkpoints window"),
     "a window's peak leaves out the horizon's instant": (10505, "horizon window"),
     "elastic gangs run below their submitted size": (1, "gangs partial_gangs marginal_gain scaling"),

@@ -42,6 +42,11 @@ class _Job:
     pod_sets: dict[str, PodSet] = field(default_factory=dict)
     """By uid, unless it has an owner."""
 
+    @property
+    def has_quota(self) -> bool:
+        """Whether its pods may run."""
+        return self.is_admitted and not self.workload.evicted
+
 
 class Kueue:
     """Workloads start when their queue has quota for all of their pods; idle quota is lent, and reclaimed.
@@ -74,6 +79,10 @@ class Kueue:
         """By the name of the workload."""
         self._job_of: dict[str, _Job] = {}
         """By uid of the pod."""
+        self._of_row: dict[int, dict[str, None]] = {}
+        """The uids in ``_job_of``, by the id of their row."""
+        self._gone: dict[str, None] = {}
+        """The uids of pods that are gone, and whose quota has yet to be released or passed on."""
         self._open: dict[Key, _Job] = {}
         """The jobs that are not admitted: new pods join them."""
         self._of_owner: dict[str | None, _Job] = {}
@@ -99,6 +108,7 @@ class Kueue:
         """Hold each job at the number of its pods that have quota, and suspend those whose quota is reclaimed."""
         self._now_s, self._nodes = plan.now_s, plan.capacity.table
         granted, reasons = plan.memory("pods with quota"), plan.memory("reason", -1)
+        self._release(jobs)
         rows = jobs.changed.tolist() + self._follow_owners(plan, jobs)
         if self._undecided:
             rows += jobs.rows_of(sorted(self._undecided)).tolist()
@@ -126,14 +136,42 @@ class Kueue:
             plan.hold(held, texts[reason], granted[held].astype(int))
 
     def pod_gone(self, pod: PodView, now: int) -> None:
-        """Release the pod's quota."""
-        job = self._job_of.get(pod.uid)
-        if job is not None:
-            if not job.workload.evicted:
-                self._admission.demand_changed()
-            self._leave(job, pod)
+        """Let the next plan release the pod's quota."""
+        if pod.uid in self._job_of:
+            self._gone[pod.uid] = None
 
     # -- workloads ------------------------------------------------------------------------------------------
+
+    def _release(self, jobs: JobTable) -> None:
+        """Release the quota of pods that are gone. A job that migrates keeps its quota."""
+        ids = {self._job_of[uid].pods[uid] for uid in self._gone}
+        rows = dict.fromkeys(jobs.changed.tolist() + (jobs.rows_of(sorted(ids)).tolist() if ids else []))
+        awaited = {uid for row in rows if jobs.running[row] for uid in self._pass_on(jobs, row)}
+        for uid in [uid for uid in self._gone if uid not in awaited]:
+            if not self._job_of[uid].workload.evicted:
+                self._admission.demand_changed()
+            self._leave(self._job_of[uid], uid)
+
+    def _pass_on(self, jobs: JobTable, row: int) -> list[str]:
+        """Give the quota of a row's stopped pods to their replacements; return the uids of those without one yet."""
+        row_id, members = jobs.id.item(row), {pod.uid: pod for pod in jobs.members(row)}
+        charged = [uid for uid in self._of_row.get(row_id, ()) if self._job_of[uid].has_quota]
+        stopped = [uid for uid in charged if uid not in members and self._job_of[uid].owner is None]
+        del stopped[max(jobs.size.item(row) - sum(uid in members for uid in charged), 0) :]
+        for pod in members.values():
+            pending = self._job_of.get(pod.uid)
+            if not stopped or (pending is not None and pending.is_admitted):
+                continue
+            if pending is not None:
+                self._leave(pending, pod.uid)
+            requests = self._submissions.pod_set(pod, self._job_of[stopped[0]].queue).requests
+            old = min(stopped, key=lambda uid: self._job_of[uid].pod_sets[uid].requests != requests)
+            stopped.remove(old)
+            job = self._job_of[old]
+            job.pod_sets[pod.uid] = job.pod_sets.pop(old)
+            self._track(job, pod.uid, row_id)
+            self._untrack(job, old)
+        return stopped
 
     def _follow_owners(self, plan: JobPlan, jobs: JobTable) -> list[int]:
         """Release the quota that owners no longer need. One that needs more is stopped and waits anew, as in Kueue."""
@@ -179,7 +217,7 @@ class Kueue:
             if job is not None and job.owner is not None and job.workload.evicted and pod.spec.node_name:
                 continue  # it holds its quota until it is gone
             if job is not None and (job.workload.evicted or not (has_quorum or jobs.running[row] or jobs.stalled[row])):
-                self._leave(job, pod)
+                self._leave(job, pod.uid)
             if not has_quorum or pod.uid in self._job_of or pod.spec.node_name or self._awaits_owner(jobs, row, pod):
                 continue
             submission = self._submissions.of(pod)
@@ -196,8 +234,7 @@ class Kueue:
         elif (job := self._of_owner.get(submission.owner.metadata.uid)) is not None and job.workload.evicted:
             job = None
         job = job or self._create(pod, submission)
-        job.pods[pod.uid] = row_id
-        self._job_of[pod.uid] = job
+        self._track(job, pod.uid, row_id)
         if job.owner is None:
             job.pod_sets[pod.uid] = self._pod_set(pod, job)
             self._resize(job, job.pod_sets[pod.uid], 1)
@@ -222,16 +259,27 @@ class Kueue:
             self._resize(job, job.owned, size_of(owner))
         return job
 
-    def _leave(self, job: _Job, pod: PodView) -> None:
-        del job.pods[pod.uid], self._job_of[pod.uid]
+    def _track(self, job: _Job, uid: str, row_id: int) -> None:
+        job.pods[uid], self._job_of[uid] = row_id, job
+        self._of_row.setdefault(row_id, {})[uid] = None
+
+    def _untrack(self, job: _Job, uid: str) -> None:
+        row_id = job.pods.pop(uid)
+        del self._job_of[uid], self._of_row[row_id][uid]
+        self._gone.pop(uid, None)
+        if not self._of_row[row_id]:
+            del self._of_row[row_id]
+
+    def _leave(self, job: _Job, uid: str) -> None:
+        self._untrack(job, uid)
         if job.owner is None:
-            self._resize(job, job.pod_sets.pop(pod.uid), -1)
+            self._resize(job, job.pod_sets.pop(uid), -1)
         if not job.pods and (job.owner is None or job.workload.evicted):
             self._drop(job)
 
     def _drop(self, job: _Job) -> None:
-        for uid in job.pods:
-            del self._job_of[uid]
+        for uid in list(job.pods):
+            self._untrack(job, uid)
         del self._jobs[job.workload.name]
         if job.owner is not None and self._of_owner.get(job.owner.metadata.uid) is job:
             del self._of_owner[job.owner.metadata.uid]
@@ -266,6 +314,8 @@ class Kueue:
             self._submissions.set_suspended(job.owner, True)
         else:
             plan.suspend(_rows(jobs, job), reason, preemptor=preemptor)
+            for uid in [uid for uid in job.pods if uid in self._gone]:  # it was migrating
+                self._leave(job, uid)
 
     def _admit(self, plan: JobPlan, jobs: JobTable) -> list[int]:
         """Run admission, and return the rows whose quota has changed."""
@@ -336,7 +386,7 @@ class Kueue:
             return self._obstacle(plan, jobs, row, pod)
         if not job.is_admitted and job.size < job.min_pods:
             return f"waiting for all {job.min_pods} pods of its pod group"
-        if job.is_admitted and not job.workload.evicted:
+        if job.has_quota:
             return None
         short = [r for r, amount in job.workload.requests.items() if amount > job.queue.available(r)]
         if not short:

@@ -127,6 +127,8 @@ class Submissions:
             if name := owner_of(pod, self._args.local_queue_from):
                 return self._of_owner_name(pod, name)
             if is_from_trace:
+                owner = self._args.local_queue_from or "queue, tenant or user"
+                self.warnings[f"jobs without a {owner} belong to no ClusterQueue, and run without quota"] = None
                 return None
         source = labelled or chain[0]
         namespace = pod.labels.get(SOURCE_NAMESPACE, pod.namespace)

@@ -17,6 +17,7 @@ from ksched_plugins.shares.fair_reclaim import fair_targets
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.quota import Workload
 from ksched_plugins.shares.reclaim import short_of, targets
+from tests.unit.experiments.small import S, columns, make_trace, run_one
 
 KUEUE_CASES = Path(os.environ.get("KSCHED_DATA", ""), "kueue", "preemption.yaml")
 TABLE = yaml.safe_load(KUEUE_CASES.read_text()) if KUEUE_CASES.is_file() else {}
@@ -144,6 +145,42 @@ def test_a_workload_is_preempted_whole():
     cluster.apply(pod("b-0", "b"))
     cluster.run(60 * SECOND)
     assert (running(cluster, "old-"), running(cluster, "new-"), running(cluster, "b-")) == (3, 0, 1)
+
+
+class MoveOnce:
+    """Moves the first job to the last node at 10 s."""
+
+    name = "MoveOnce"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        if plan.now_s < 10:
+            plan.wake_at(10)
+        elif plan.now_s == 10 and jobs.id[0] == 0:
+            plan.run(0, nodes=[len(nodes) - 1] * jobs.pods[0])
+        plan.fill(plan.order)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("expand", ["pods", "workloads"])
+@pytest.mark.parametrize("size", [1, 2])
+def test_a_job_that_migrates_keeps_its_quota(tmp_path, expand, size):
+    first = [{"workload_id": 0, "index": index, "run_us": 100 * S} for index in range(size)]
+    pods = [*first, {"workload_id": 1, "t_submit": S}]
+    make_trace(tmp_path, pods, [{"cpu_milli": 8000.0}, {"cpu_milli": 2000.0}], gangs=True, queue="a")
+    quotas = {"quotaCheckStrategy": "IgnoreUndeclared", "clusterQueues": {"a": spec(size)}}
+    policy = {"plugins": ["Kueue", f"{__name__}:MoveOnce"], "args": {"Kueue": quotas}}
+    output = run_one(tmp_path, {"expand": expand}, policy=policy, on_preemption="resume")
+    assert ("w0", "migrate") in columns(output, "job_events", "job", "action")
+    (_, moved_end), (other_start, _) = columns(output, "jobs", "t_start_us", "t_end_us")
+    assert 100 * S <= moved_end == other_start <= 102 * S
+
+
+@pytest.mark.slow
+def test_a_run_warns_that_jobs_without_an_owner_need_no_quota(tmp_path):
+    make_trace(tmp_path, [{}])
+    quotas = {"localQueues": {"*": "a"}, "clusterQueues": {"a": spec(1)}}
+    output = run_one(tmp_path, {}, policy={"plugins": ["Kueue"], "args": {"Kueue": quotas}})
+    assert ["run without quota" in warning for warning in output.warnings] == [True]
 
 
 def test_pods_of_a_queue_that_does_not_exist_are_told_so():

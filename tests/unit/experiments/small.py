@@ -48,6 +48,7 @@ def make_trace(
     node_events: Sequence[Mapping[str, Any]] = (),
     gangs: bool = False,
     gang_min: int | None = None,
+    queue: str | None = None,
 ) -> Path:
     """A trace directory; each pod is a workload of its own unless it names one, with ``gangs`` one that is a gang."""
     pod_rows = [{"pod_id": i, "workload_id": i, **POD, **pod} for i, pod in enumerate(pods)]
@@ -64,6 +65,7 @@ def make_trace(
                 "t_submit": min(p["t_submit"] for p in pod_rows if p["workload_id"] == i),
                 "n_pods": sum(p["workload_id"] == i for p in pod_rows),
                 "deps": deps.get(i),
+                **({"queue": queue} if queue else {}),
             }
             for i in ids
         ],
