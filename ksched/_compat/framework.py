@@ -7,14 +7,12 @@ from typing import Any
 
 from ksched._compat.deprecation import added_to, deprecated, renamed_argument, warn
 from ksched.framework.cycle import Cycle
-from ksched.framework.decide.evaluation import CallArgs, Evaluation
+from ksched.framework.decide.evaluation import CallArgs, Evaluation, PreFilterOutcome
 from ksched.framework.decide.plain import PlainEvaluation, wants_score
-from ksched.framework.decide.pre_filter import PreFilterOutcome
 from ksched.framework.extenders import Extenders
 from ksched.framework.framework import Framework
-from ksched.framework.preempt.nominated_pass import nominated_everywhere
 from ksched.framework.preempt.preemption import DryRuns, RowMemory
-from ksched.framework.preempt.what_if import WhatIf
+from ksched.framework.preempt.what_if import WhatIf, nominated_everywhere
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
 

@@ -138,8 +138,8 @@ def compare(
 
 def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     """Run batches of seeds until the intervals are narrow enough."""
-    from ksched.experiments.batches import run_in_batches
     from ksched.experiments.file import SEED
+    from ksched.experiments.sweep import run_in_batches
     from ksched.report.analysis.precision import judge
 
     selected = {spec.run_id for spec in plan.selected}

@@ -20,9 +20,9 @@ from ksched.framework.batch_plan import checked_rows
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
+from ksched.framework.decide.evaluation import PreFilterOutcome, merge
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
-from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.listers import Listers

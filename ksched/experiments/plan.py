@@ -16,10 +16,16 @@ from typing import Any, NamedTuple
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
-from ksched.experiments.external import check_cluster, external_scheduler
 from ksched.experiments.file import Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
-from ksched.experiments.policy import PolicyFragment, canonical_policy, keeping_gangs_whole, scheduler_source
+from ksched.experiments.policy import (
+    PolicyFragment,
+    canonical_policy,
+    check_cluster,
+    external_scheduler,
+    keeping_gangs_whole,
+    scheduler_source,
+)
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Literal
 
 from ksched.errors import InputError
-from ksched.experiments.dataset import update_dataset
-from ksched.experiments.store import Claimed, ResultStore, writing
+from ksched.experiments.store import Claimed, ResultStore, update_dataset, writing
 
 Kind = Literal["stale", "failed", "partial"]
 KINDS: tuple[Kind, ...] = ("stale", "failed", "partial")

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import ksched
 from ksched.errors import InputError, short_path
-from ksched.experiments.dataset import update_dataset
 from ksched.experiments.executors import PROCESSES, Executor, Processes, default_jobs, make_executor
-from ksched.experiments.file import load_experiment
+from ksched.experiments.file import SEED, load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
-from ksched.experiments.store import ResultStore
+from ksched.experiments.store import ResultStore, update_dataset
 from ksched.experiments.time_limit import limited
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.runs.simulation import simulate
@@ -27,6 +26,11 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from ksched.report.data.results import Results
+
+FIRST = 10
+"""Seeds of the first batch: a rule that may stop earlier stops on luck (see ksched.report.statistics.stopping)."""
+STEP = 5
+"""Seeds of every further batch."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -229,3 +233,27 @@ def _make_folder(events: Path) -> None:
             where=str(events),
             hint="name a new one, or select one run with --only",
         ) from error
+
+
+def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[Path, Sequence[str]], bool]) -> Sweep:
+    """Run the seeds that ``plan`` selects, in the order of the file, until ``enough`` or until a batch has failures.
+
+    ``run`` runs a plan (run_plan with its options). ``enough`` is asked after every batch with the result directory and
+    the seeds so far, and must look at nothing else: then the same experiment stops at the same seed however often it
+    was interrupted.
+    """
+    known = plan.experiment.axis_values[SEED]
+    wanted = {spec.axes[SEED] for spec in plan.selected if SEED in spec.axes}
+    seeds = [seed for seed in known if seed in wanted or not wanted]
+    done: list[str] = []
+    count = FIRST if wanted else len(seeds)  # the windows of one replay are all there at once
+    while True:
+        # A run to which the seed makes no difference belongs to every batch.
+        chosen = tuple(s for s in plan.selected if SEED not in s.axes or s.axes[SEED] in seeds[:count])
+        sweep = run(replace(plan, selected=chosen))
+        done += sweep.result.done
+        if sweep.result.failed or enough(sweep.directory, seeds[:count]) or count >= len(seeds):
+            earlier = set(done)  # the last batch has kept the runs of the others
+            kept = [run_id for run_id in sweep.result.kept if run_id not in earlier]
+            return replace(sweep, result=SweepResult(done, kept, sweep.result.failed))
+        count += STEP

@@ -18,6 +18,7 @@ from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
+from ksched.framework.decide.cached import Algorithm, evaluator, signature_cache
 from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.decide.evaluation import (
     DecidingPlugins,
@@ -28,11 +29,9 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     counts_of,
 )
-from ksched.framework.decide.evaluator import Algorithm, evaluator, signature_cache
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
-from ksched.framework.decide.node_order import NodeOrder
 from ksched.framework.decide.plain import best
-from ksched.framework.decide.selection import TieBreak
+from ksched.framework.decide.selection import NodeOrder, TieBreak
 from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
@@ -41,10 +40,9 @@ from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
 from ksched.framework.listers import Listers
-from ksched.framework.preempt.nominated_pass import NominatedPass, nominated_everywhere
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure, RowMemory
-from ksched.framework.preempt.what_if import WhatIf
+from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_everywhere
 from ksched.framework.protocols import PostFilterResult, has_method
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.served_resources import ServedResources

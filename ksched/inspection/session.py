@@ -22,8 +22,7 @@ from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerCon
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.explain.twin import twin
-from ksched.framework.explain.variants import with_args, with_plugin, with_weights
+from ksched.framework.explain.twin import twin, with_args, with_plugin, with_weights
 from ksched.inspection.recall import ScheduleCheck, with_decisions
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import RecordedRun, find_run

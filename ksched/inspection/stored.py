@@ -10,7 +10,7 @@ import numpy as np
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
-from ksched.framework.decide.pre_filter import PreFilterOutcome
+from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.decisions import Candidate, Decision, Outcome
 from ksched.framework.explain.explanation import ScoreDetail

@@ -1,15 +1,12 @@
 """Columnar tables of cluster state, read by policies and written by the scheduler cache."""
 
 from ksched.objects.wellknown import COMPLETION_INDEX, WORKLOAD_ANNOTATION
-from ksched.tables.affinity_terms import AffinityTerm, PodTerms, terms_of
+from ksched.tables.affinity_terms import AffinityTerm, Namespaces, PodTerms, terms_of
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import NO_DEVICE, WHOLE, DeviceState
-from ksched.tables.domains import Domains
 from ksched.tables.fork import Fork
-from ksched.tables.images import ImageState
-from ksched.tables.interning import Interner
 from ksched.tables.memo import Memo
-from ksched.tables.namespaces import Namespaces
+from ksched.tables.node_columns import Domains, ImageState, Interner
 from ksched.tables.node_table import ALL_GROUPS, COUNTED, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, PlacedPod
 from ksched.tables.node_view import DeviceView, NodeView
 from ksched.tables.pod_counts import PodSelector, TermColumn, TermKind

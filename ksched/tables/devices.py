@@ -13,8 +13,8 @@ import numpy as np
 
 from ksched.objects import GpuRequest, NodeDevices
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, grown, readonly
-from ksched.tables.interning import Interner
 from ksched.tables.memo import Memo
+from ksched.tables.node_columns import Interner
 
 WHOLE = 1000
 """Milli-GPU of one device."""

@@ -28,21 +28,25 @@ from ksched.objects import (
     node_devices,
 )
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
+from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, grown, readonly
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import DeviceColumns
-from ksched.tables.domains import Domains, domains_of
 from ksched.tables.fork import Fork
-from ksched.tables.images import ImageColumns
-from ksched.tables.interning import Interner
-from ksched.tables.label_columns import LabelColumns
 from ksched.tables.memo import Memo
-from ksched.tables.namespaces import Namespaces
+from ksched.tables.node_columns import (
+    Domains,
+    ImageColumns,
+    Interner,
+    LabelColumns,
+    ResourceStates,
+    TaintColumn,
+    domains_of,
+    packed,
+)
 from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, SelectorColumn
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
-from ksched.tables.resource_states import ResourceStates, packed
-from ksched.tables.taints import TaintColumn
 from ksched.tables.volumes import VolumeColumns
 
 NODE = 1

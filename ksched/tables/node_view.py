@@ -14,12 +14,10 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, Node, Taint
+from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.devices import LARGEST, TOTAL, WHOLE, WHOLLY_FREE, DeviceColumns, DeviceState
-from ksched.tables.domains import Domains
-from ksched.tables.images import NO_IMAGE, ImageState
-from ksched.tables.label_columns import map_distinct
-from ksched.tables.namespaces import Namespaces
+from ksched.tables.node_columns import NO_IMAGE, Domains, ImageState, map_distinct
 from ksched.tables.node_table import (
     COUNTED,
     DEVICE_STATE,

@@ -15,10 +15,9 @@ from typing import Generic, Protocol, TypeVar
 import numpy as np
 
 from ksched.objects import LabelSelectorMatcher
-from ksched.tables.affinity_terms import AffinityTerm, terms_of
+from ksched.tables.affinity_terms import AffinityTerm, Namespaces, terms_of
 from ksched.tables.arrays import Int32Array, Int64Array, grown
-from ksched.tables.domains import Domains
-from ksched.tables.namespaces import Namespaces
+from ksched.tables.node_columns import Domains
 from ksched.tables.pod_view import PodView
 
 _COLUMN_BYTES = 128 << 20

@@ -14,7 +14,7 @@ from ksched.errors import InputError, nearest
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
-from ksched.framework.explain.variants import with_plugin
+from ksched.framework.explain.twin import with_plugin
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered

@@ -10,11 +10,11 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from ksched.errors import InputError
-from ksched.experiments.dataset import update_dataset
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, Experiment, load_experiment
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.runner import run_all
+from ksched.experiments.store import update_dataset
 from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
 from ksched.experiments.time_limit import limited, parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys

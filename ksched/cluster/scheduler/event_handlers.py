@@ -8,7 +8,6 @@ from zlib import crc32
 
 from ksched.cluster.scheduler.port import ClusterPort, Handlers, Subscription
 from ksched.framework import Action, ClusterEvent
-from ksched.framework.admission import admits
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.events import (
     ASSIGNED_POD_ADD,
@@ -24,6 +23,7 @@ from ksched.framework.framework import Framework
 from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.protocols import has_method, serves_only_gangs
+from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
 from ksched.sim.kernel import Kernel

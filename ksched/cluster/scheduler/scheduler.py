@@ -46,8 +46,8 @@ from ksched.framework import (
     TieBreak,
 )
 from ksched.framework.cache import node_table
-from ksched.framework.decide.evaluator import Algorithm
-from ksched.framework.decide.node_order import NodeOrder
+from ksched.framework.decide.cached import Algorithm
+from ksched.framework.decide.selection import NodeOrder
 from ksched.framework.events import ASSIGNED_POD_DELETE, POD
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator

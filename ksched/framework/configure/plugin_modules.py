@@ -15,7 +15,7 @@ from pathlib import Path
 from types import CodeType, ModuleType
 
 from ksched.errors import InputError
-from ksched.framework.configure.imported import imported_sources
+from ksched.framework.configure.plugin_sources import imported_sources
 
 FILE_MODULE = "ksched_user_plugin_"
 """Name prefix of modules loaded from a file."""

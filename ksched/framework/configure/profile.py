@@ -25,8 +25,8 @@ from ksched.framework.configure.configuration import (
     ProfileSpec,
 )
 from ksched.framework.configure.former_points import as_job_policy, move_job_policies
-from ksched.framework.configure.imported import read_source
 from ksched.framework.configure.input_files import check_files, file_hashes, located
+from ksched.framework.configure.plugin_sources import read_source
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version

@@ -15,9 +15,8 @@ from pydantic import BaseModel
 
 from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError, nearest
-from ksched.framework.configure.imported import Read, read_source
 from ksched.framework.configure.plugin_modules import import_module, load_file
-from ksched.framework.configure.plugin_sources import shipped_digest, source_digest
+from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.mistakes import check_methods, meant_methods

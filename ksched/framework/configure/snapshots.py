@@ -26,8 +26,7 @@ import cloudpickle
 
 from ksched._compat.deprecation import silenced
 from ksched.errors import InputError
-from ksched.framework.configure.imported import Read
-from ksched.framework.configure.plugin_sources import source_digest
+from ksched.framework.configure.plugin_sources import Read, source_digest
 
 _PYTHON = "{}.{}".format(*sys.version_info)
 _LIBRARIES = frozenset({"site-packages", "dist-packages"})

@@ -6,17 +6,28 @@ alone; other plugins always run on all nodes.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Hashable, Iterator
+from enum import Enum
+from functools import partial
 from typing import Any
 
 import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.columns import relevant_labels
-from ksched.framework.decide.evaluation import Filtered, Found, Scored, ScoresOfRows
+from ksched.framework.decide.evaluation import (
+    DecidingPlugins,
+    Evaluator,
+    Filtered,
+    Found,
+    PreFilterOutcome,
+    Scored,
+    ScoresOfRows,
+    merge,
+)
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_scores_of, wants_score
-from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
@@ -25,6 +36,28 @@ from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
+
+PLAIN_VARIABLE = "KSCHED_PLAIN"
+"""Environment variable: "1" makes every framework of the process use the plain algorithm."""
+
+
+class Algorithm(Enum):
+    """The filtering and scoring algorithm. Both give the same decisions."""
+
+    CACHED = "cached"
+    """Per-node results are cached until the node changes."""
+    PLAIN = "plain"
+    """The slow reference implementation, which recomputes everything for every pod."""
+
+
+def signature_cache(algorithm: Algorithm, plugins: DecidingPlugins) -> SignatureCache | None:
+    """Return a new cache for ``plugins`` if they are to have one; the environment variable overrides ``algorithm``."""
+    return None if algorithm is Algorithm.PLAIN or os.environ.get(PLAIN_VARIABLE) == "1" else SignatureCache(plugins)
+
+
+def evaluator(plugins: DecidingPlugins, cache: SignatureCache | None) -> Evaluator:
+    """Return an evaluation factory for ``plugins``."""
+    return partial(PlainEvaluation, plugins) if cache is None else partial(CachedEvaluation, cache)
 
 
 class CachedEvaluation(PlainEvaluation):

@@ -27,11 +27,12 @@ from ksched.framework.decide.evaluation import (
     DecidingPlugins,
     Filtered,
     Found,
+    PreFilterOutcome,
     Scored,
     ScoresOfRows,
+    merge,
 )
 from ksched.framework.decide.invoke import call_plugin, check_bounds, raw_scores
-from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView

@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from ksched.framework.decide.evaluation import DecidingPlugins, ZeroScores
+from ksched.framework.decide.evaluation import DecidingPlugins, PreFilterOutcome, ZeroScores, merge
 from ksched.framework.decide.invoke import always_skips, call_plugin
-from ksched.framework.decide.pre_filter import PreFilterOutcome, merge
 from ksched.framework.protocols import has_method, is_shipped, serves_only_gangs
 from ksched.framework.status import Status
 from ksched.tables import PodView

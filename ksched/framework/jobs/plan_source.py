@@ -13,7 +13,7 @@ from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.tables.arrays import BoolArray, Int64Array
-from ksched.tables.interning import Interner
+from ksched.tables.node_columns import Interner
 
 
 class PlanSource(Protocol):

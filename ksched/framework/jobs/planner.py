@@ -24,7 +24,7 @@ from ksched.framework.status import Status
 from ksched.objects import PodDisruptionBudget
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray, Int64Array
-from ksched.tables.interning import Interner
+from ksched.tables.node_columns import Interner
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework

@@ -1,11 +1,14 @@
-"""Decide whether a cluster event may help a rejected pod."""
+"""When a rejected pod is retried: at its back-off and retry times (ns), and after cluster events that may help it."""
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
 from itertools import islice
 from typing import Any
+
+import numpy as np
 
 from ksched.framework.events import (
     NODE,
@@ -17,10 +20,60 @@ from ksched.framework.events import (
     QueueingHint,
     left_a_node,
 )
-from ksched.tables import PodView
+from ksched.objects import PODS, find_untolerated
+from ksched.tables import NodeTable, NodeView, PodView
+from ksched.units import SECOND
 
+UNSCHEDULABLE_FLUSH_PERIOD = 30 * SECOND
+"""Flush interval of the unschedulable pool (upstream: flushUnschedulablePodsLeftover)."""
+BACKOFF_FLUSH_PERIOD = SECOND
+"""Upstream's flush interval of the back-off queue."""
+MAX_DOUBLINGS = 40
 Change = tuple[ClusterEvent, Any, Any]
 """An event with the old and the new object."""
+
+
+@dataclass(frozen=True, slots=True)
+class QueueOptions:
+    """Back-off in seconds: doubles from ``initial_backoff`` with each failure up to ``max_backoff``.
+
+    ``unschedulable``: after so many seconds a pod is tried again without any event. ``queueing_hints``: whether
+    plugins' hints are asked, or an event of the right kind is enough. ``pop_from_backoff``: a pod that plugins rejected
+    is tried before its back-off ends if no other is ready. ``errors_keep_backoff``: errors are counted apart, so that
+    they do not lengthen the back-off after a rejection. What a version of Kubernetes does is in
+    :mod:`ksched.framework.kubernetes`.
+    """
+
+    initial_backoff: int = 1
+    max_backoff: int = 10
+    queueing_hints: bool = True
+    unschedulable: int = 300
+    pop_from_backoff: bool = False
+    errors_keep_backoff: bool = False
+
+    def failure_counter(self, *, rejected: bool) -> str:
+        """Name the counter of a queued pod that sets its back-off, after a rejection or else an error."""
+        if not self.errors_keep_backoff:
+            return "attempts"
+        return "rejections" if rejected else "errors"
+
+    def backoff_ends(self, queued_at: int, failures: int) -> int:
+        """Return when the exponential back-off ends (upstream: calculateBackoffDuration)."""
+        doublings = min(max(failures - 1, 0), MAX_DOUBLINGS)
+        ends = queued_at + min(self.initial_backoff << doublings, self.max_backoff) * SECOND
+        if self.pop_from_backoff:
+            # All pods whose back-off ends in one second leave together when it is over (upstream: alignToWindow).
+            return (ends // BACKOFF_FLUSH_PERIOD + 1) * BACKOFF_FLUSH_PERIOD
+        return ends
+
+    def periodic_retry(self, queued_at: int) -> int:
+        """Return the first flush time after the timeout of an unschedulable pod."""
+        return next_flush(queued_at + self.unschedulable * SECOND + 1, UNSCHEDULABLE_FLUSH_PERIOD)
+
+
+def next_flush(time: int, period: int = BACKOFF_FLUSH_PERIOD) -> int:
+    """Return the first periodic flush time at or after ``time``."""
+    return -(-time // period) * period
 
 
 class Interest:
@@ -135,3 +188,28 @@ class MissedEvents:
         while self._forgotten < needed:
             self._events.popleft()
             self._forgotten += 1
+
+
+def admits(table: NodeTable, row: int, pod: PodView) -> bool:
+    """Return whether ``pod`` would fit on the node of ``row`` as it is now, preemption aside.
+
+    This check runs before a node event requeues a pod (upstream: eventhandlers.go preCheckForNode and AdmissionCheck,
+    v1.30). The rules are those of NodeResourcesFit, NodeAffinity, NodeName, NodePorts and of NoSchedule taints, also
+    where the profile disables them.
+    """
+    node, spec = table.nodes[row], pod.spec
+    if (spec.node_name and spec.node_name != node.metadata.name) or not spec.selects(node):
+        return False
+    # Upstream checks only NoSchedule here, unlike the TaintToleration plugin.
+    if find_untolerated(node.spec.taints, pod.tolerations, ("NoSchedule",)) is not None:
+        return False
+    view = NodeView(table, np.array([row], dtype=np.intp))
+    if pod.host_ports and view.port_conflicts(pod.host_ports)[0]:
+        return False
+    needs = [(PODS, 1), *((resource, amount) for resource, amount in pod.requests.items() if amount)]
+    return all(view.free(resource)[0] >= amount for resource, amount in needs if not _devices_serve(resource, view))
+
+
+def _devices_serve(resource: str, node: NodeView) -> bool:
+    """Return whether the node provides the resource through devices; their number is checked later."""
+    return node.served(resource) and not node.allocatable(resource)[0]

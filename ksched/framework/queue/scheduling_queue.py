@@ -17,9 +17,16 @@ import numpy as np
 
 from ksched.framework.events import ClusterEvent, EventToRegister
 from ksched.framework.queue.entries import NO_SLOT, Cohort, Entry, Members, Place, QueuedPod
-from ksched.framework.queue.requeueing import Change, Interest, Interests, MissedEvents
+from ksched.framework.queue.requeueing import (
+    MAX_DOUBLINGS,
+    Change,
+    Interest,
+    Interests,
+    MissedEvents,
+    QueueOptions,
+    next_flush,
+)
 from ksched.framework.queue.sub_queues import Heap, Pool, SubQueue
-from ksched.framework.queue.timing import MAX_DOUBLINGS, QueueOptions, next_flush
 from ksched.framework.status import Status
 from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array

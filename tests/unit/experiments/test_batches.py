@@ -10,10 +10,9 @@ from typing import Any
 
 import pytest
 
-from ksched.experiments.batches import run_in_batches
 from ksched.experiments.plan import Plan
 from ksched.experiments.runner import SweepResult
-from ksched.experiments.sweep import Sweep
+from ksched.experiments.sweep import Sweep, run_in_batches
 from ksched.runs.run_spec import RunSpec
 
 SEEDS = [str(seed) for seed in range(100, 122)]

@@ -8,8 +8,7 @@ import pandas as pd
 import pyarrow.dataset
 import pytest
 
-from ksched.experiments.dataset import update_dataset
-from ksched.experiments.store import ResultStore
+from ksched.experiments.store import ResultStore, update_dataset
 
 from .fakes import simulate, spec
 from .small import experiment_file, make_trace

@@ -9,7 +9,7 @@ from ksched.cli.explain_text import print_explanation
 from ksched.contract.check import PluginContractError
 from ksched.errors import InputError, PluginError
 from ksched.framework import load_configuration
-from ksched.framework.explain.variants import with_plugin
+from ksched.framework.explain.twin import with_plugin
 from ksched.inspection.session import start_trace
 from ksched.objects import Pod
 from ksched.sim import SECOND

@@ -12,8 +12,7 @@ import pyarrow as pa
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.dataset import update_dataset
-from ksched.experiments.store import ResultStore
+from ksched.experiments.store import ResultStore, update_dataset
 from ksched.report import open_results
 from ksched.report.data.results import natural_key, to_pandas
 from ksched.report.data.runs import results as list_results

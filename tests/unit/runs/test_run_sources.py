@@ -13,8 +13,7 @@ import pytest
 import ksched
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.framework.configure.imported import read_source
-from ksched.framework.configure.plugin_sources import run_sources, source_digest
+from ksched.framework.configure.plugin_sources import read_source, run_sources, source_digest
 from tests.unit.experiments.small import experiment_file, make_trace
 
 PACKAGE = Path(ksched.__file__).parent

@@ -21,7 +21,7 @@ from ksched.framework import (
     Status,
     TieBreak,
 )
-from ksched.framework.decide.evaluator import Algorithm
+from ksched.framework.decide.cached import Algorithm
 from ksched.framework.explain.explain import explain
 from ksched.tables import NodeTable, PodView
 from ksched.testing.strategies import Drawn, choosers

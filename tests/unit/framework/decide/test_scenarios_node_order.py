@@ -9,7 +9,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from ksched.framework.decide.node_order import NodeOrder
+from ksched.framework.decide.selection import NodeOrder
 from ksched.tables.factories import make_node
 from tests.unit.framework.build import framework, pod, table_of
 

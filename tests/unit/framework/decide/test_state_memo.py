@@ -8,7 +8,7 @@ import pytest
 from ksched.errors import PluginError
 from ksched.framework import Framework, MinMaxNormalizer, default_configuration
 from ksched.framework.decide import columns
-from ksched.framework.decide.evaluator import Algorithm
+from ksched.framework.decide.cached import Algorithm
 from ksched.tables import PodView
 from ksched.tables.factories import make_node, make_pod
 from tests.unit.framework.build import filtering, framework, profile, scoring, table_of
