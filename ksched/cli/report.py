@@ -116,7 +116,7 @@ def report_if_changed(directory: Path, *, figures: bool | None = None, jobs: int
 
 def _describe_policies(comparison: Comparison) -> None:
     """Write missing policy descriptions. That imports the simulator, so skip it if the sweep has written them."""
-    from ksched.report.page.descriptions import policy_descriptions
+    from ksched.report.page.overview import policy_descriptions
 
     if not all(policy_descriptions(comparison).values()):
         from ksched.inspection.policy_ideas import write_policy_ideas

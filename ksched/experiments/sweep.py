@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import Results
 
 FIRST = 10
-"""Seeds of the first batch: a rule that may stop earlier stops on luck (see ksched.report.statistics.stopping)."""
+"""Seeds of the first batch: a rule that may stop earlier stops on luck (see ksched.report.statistics.power)."""
 STEP = 5
 """Seeds of every further batch."""
 

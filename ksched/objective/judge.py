@@ -24,11 +24,18 @@ from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_modules import load_file
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
-from ksched.report.analysis import rules
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
+from ksched.report.analysis.work import (
+    DIFFERENT_RULES,
+    combined,
+    did_all_work,
+    first_shortfall,
+    preempt_differently,
+    rules_by_seed,
+    rules_of,
+)
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.runs.simulation import simulate
@@ -125,10 +132,10 @@ class Judge:
         for workload, other in self._rules.items():
             if not other.victims and other.splits_gpu_shares is not False:
                 continue
-            own = rules.combined(rules.rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
+            own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
-            if rules.preempt_differently(own, other):
-                raise InputError(f"the candidate and the baseline {rules.DIFFERENT_RULES}", where=where)
+            if preempt_differently(own, other):
+                raise InputError(f"the candidate and the baseline {DIFFERENT_RULES}", where=where)
             if own.splits_gpu_shares and other.splits_gpu_shares is False:
                 raise InputError(
                     "the candidate can spread a share of a GPU over devices, and the baseline cannot",

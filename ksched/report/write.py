@@ -24,8 +24,8 @@ from ksched.report.export.latex import main_table
 from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
-from ksched.report.page.section import Section
 from ksched.report.page.sections import all_sections
+from ksched.report.page.tables import Section
 
 MOST_WORKLOADS_AS_FILES = 20
 """Figures of the first so many workloads are written as files; the page has them all."""

@@ -9,8 +9,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 
 _HOUR_US = 3_600_000_000
 

@@ -25,8 +25,7 @@ from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.headlines import ordered
 from ksched.report.page.numbers import change, listed, scale
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time, ratio, runs_of
 
 STARTUP, CONTROL_PLANE = read_tables(Path(__file__).parent, "recorded")

@@ -10,8 +10,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import runs_of
 
 _API_SERVER = "apiserver_restart"

@@ -20,8 +20,7 @@ from ksched.report.charts.spec import (
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import runs_of
 
 

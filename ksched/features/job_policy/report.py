@@ -7,8 +7,7 @@ import math
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 
 
 @metric("job_suspensions", title="Suspensions", unit="", better="lower")

@@ -8,8 +8,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import REDUCED, metric
 from ksched.report.page.numbers import listed
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 
 
 @metric("interference_mean", title="Slowdown by neighbours, mean", unit="times", better="lower")

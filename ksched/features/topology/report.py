@@ -7,8 +7,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.section import Section
-from ksched.report.page.tables import part_table
+from ksched.report.page.tables import Section, part_table
 
 
 @metric("domains_spanned", title="Domains per gang, mean", unit="", better="lower")

@@ -11,8 +11,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, over_time, ratio
 
 GIB = 1 << 30

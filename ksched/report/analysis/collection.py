@@ -13,10 +13,18 @@ import pandas as pd
 from ksched.accounting import states
 from ksched.errors import PluginError
 from ksched.report.analysis.batches import Sizes, replay_batching
-from ksched.report.analysis.diagnosis import Fingerprint, Refusals, fingerprint, last_nodes, moved_share, placed_nothing
+from ksched.report.analysis.diagnosis import (
+    Fingerprint,
+    Refusals,
+    WorkloadProfile,
+    fingerprint,
+    last_nodes,
+    moved_share,
+    placed_nothing,
+    workload_profile,
+)
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.analysis.work import Work, WorkMeter
-from ksched.report.analysis.workload import WorkloadProfile, workload_profile
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
 from ksched.report.data.windows import ALL_WINDOWS

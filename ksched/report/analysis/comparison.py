@@ -21,7 +21,7 @@ import pandas as pd
 from ksched.errors import PluginError
 from ksched.report import statistics
 from ksched.report.analysis.collection import Collected, collect
-from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals
+from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
 from ksched.report.analysis.estimates import Estimate, of_replay, of_replicates, pair_values
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid, baseline_of, joined
 from ksched.report.analysis.primary import (
@@ -33,14 +33,19 @@ from ksched.report.analysis.primary import (
     find_name,
     named_primary,
 )
-from ksched.report.analysis.rules import DIFFERENT_RULES, preempt_differently
-from ksched.report.analysis.work import Shortfall, WorkBySeed, rules_by_seed, shortfall
-from ksched.report.analysis.workload import WorkloadProfile
+from ksched.report.analysis.work import (
+    DIFFERENT_RULES,
+    Shortfall,
+    WorkBySeed,
+    preempt_differently,
+    rules_by_seed,
+    shortfall,
+)
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric, metrics_of
 from ksched.report.page.numbers import change, scale
-from ksched.report.statistics.heavy_tails import WIDENED
+from ksched.report.statistics.intervals import WIDENED
 
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""

@@ -14,7 +14,7 @@ from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
 from ksched.report.statistics.batch_means import Batching, merged
-from ksched.report.statistics.heavy_tails import widened_interval, widened_relative_interval
+from ksched.report.statistics.intervals import widened_interval, widened_relative_interval
 from ksched.report.statistics.samples import Floats, differences
 
 

@@ -1,7 +1,7 @@
 """Decide whether every policy's confidence interval is narrow enough to stop adding seeds.
 
 ``ksched compare EXPERIMENT --until "pending p99=5%"`` checks after each batch of seeds and stores the decision in
-DIR/until.json for the report. See ksched.report.statistics.stopping for the rule and its coverage.
+DIR/until.json for the report. See ksched.report.statistics.power for the rule and its coverage.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
 from ksched.report.page.terms import name_of
-from ksched.report.statistics.heavy_tails import WIDENED
+from ksched.report.statistics.intervals import WIDENED
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
 

@@ -7,12 +7,10 @@ from collections.abc import Mapping
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts import bars, curves, forest, heat_maps
-from ksched.report.charts.fault_marks import collect_marks
+from ksched.report.charts import curves, forest, heat_maps, seeds
+from ksched.report.charts.curves import published_curves
 from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.forest import rank_plot
-from ksched.report.charts.published import published_curves
-from ksched.report.charts.seeds import by_seed
 from ksched.report.charts.sweep import sweeps
 from ksched.report.views import series
 
@@ -41,12 +39,12 @@ def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame
 
 def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFrame | None = None) -> list[Figure]:
     """Draw the figures of one workload that have data, most informative first."""
-    figures = by_seed(comparison, workload)
+    figures = seeds.by_seed(comparison, workload)
     if len(comparison.policies) > 1:
         figures += forest.over_metrics(comparison, workload)
     timed = any(r.pending_time_meaningful for runs in series.runs_of(comparison, workload).values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
-    faults = collect_marks(comparison, workload)
+    faults = curves.collect_marks(comparison, workload)
     figures += curves.queue_length(comparison, workload)
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
@@ -54,5 +52,5 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     figures += heat_maps.nodes(comparison, workload, faults)
     missed = series.failures(comparison, workload)
     if len(missed) and missed["pods"].sum() > 0:
-        figures.append(bars.failures(comparison, missed))
+        figures.append(seeds.failures(comparison, missed))
     return figures

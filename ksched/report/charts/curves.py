@@ -1,20 +1,25 @@
-"""Curves over time or over arrived demand."""
+"""Curves over time or over arrived demand. On a time axis, faults are marked as labelled bands."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 import pandas as pd
 
+from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.fault_marks import collect_marks, with_faults
 from ksched.report.charts.figure import NEUTRAL, Figure
 from ksched.report.charts.spec import (
     chart,
     mark,
     number,
     policy_lines,
+    policy_styles,
+    tooltip,
 )
+from ksched.report.export.load_curves import FILES
+from ksched.report.export.published import Published
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import capitalised
 from ksched.report.views import series
@@ -115,3 +120,83 @@ def time_figures(
     spec = chart(frame, layers, 180, panels="" if single else "panel", independent="y")
     marked = with_faults(spec, collect_marks(comparison, workload), float(frame["x"].max()), factor)
     return [Figure(name, title, f"{_BAND} {note}".strip(), marked)]
+
+
+_COLOUR = "#d64545"
+"""Readable on a light page and a dark one."""
+_NAME = {"field": "fault", "type": "nominal"}
+MOST_LABELS = 6
+"""With more faults than this, labels appear only as tooltips."""
+_APART = 0.045
+"""Minimum distance between the vertical labels, as a share of the axis."""
+
+
+def collect_marks(comparison: Comparison, workload: str) -> pd.DataFrame:
+    """Collect the intervals that features mark on time axes, in order: columns begin_s, end_s, fault."""
+    modules = [module for module in features.modules("report") if hasattr(module, "time_marks")]
+    rows = sorted(row for module in modules for row in module.time_marks(comparison, workload))
+    return pd.DataFrame(rows, columns=["begin_s", "end_s", "fault"])
+
+
+def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor: float) -> dict[str, Any]:
+    """Overlay a time chart's spec with the intervals from :func:`collect_marks`.
+
+    Its x axis ends at ``last``, in a unit of ``factor`` seconds. A heat map keeps its colours: there a fault is an
+    outline.
+    """
+    rows: list[dict[str, Any]] = []
+    for begin_s, end_s, text in faults[["begin_s", "end_s", "fault"]].itertuples(index=False):
+        begin, end = begin_s / factor, min(end_s / factor, last)
+        label = end if end - begin < _APART * last else begin  # beside a band that is too narrow for it
+        if rows:
+            label = max(label, rows[-1]["label"] + _APART * last)
+        if begin < last:
+            rows.append({"begin": begin, "end": end, "fault": text, "label": label})
+    if not rows:
+        return spec
+    if "spec" in spec:  # all panels share one spec
+        return {**spec, "spec": with_faults(spec["spec"], faults, last, factor)}
+    if spec["layer"][0]["mark"]["type"] != "rect":
+        labels = [_labels(rows)] if len(rows) <= MOST_LABELS else []
+        return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0.1, strokeOpacity=0.6), *labels]}
+    return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0, stroke="white", strokeWidth=1.5)]}
+
+
+def _bands(rows: list[dict[str, Any]], **look: Any) -> dict[str, Any]:
+    x, style = {"field": "begin", "type": "quantitative"}, {"color": _COLOUR, "stroke": _COLOUR, **look}
+    return {"data": {"values": rows}, **mark("rect", style, x=x, x2={"field": "end"}, tooltip=_NAME)}
+
+
+def _labels(rows: list[dict[str, Any]]) -> dict[str, Any]:
+    x = {"field": "label", "type": "quantitative"}
+    style = {"angle": 90, "align": "left", "baseline": "bottom", "dx": 4, "dy": -2, "color": _COLOUR}
+    return {"data": {"values": rows}, **mark("text", style, x=x, y={"value": 0}, text=_NAME)}
+
+
+_PANELS = dict(
+    zip(FILES, ("Allocated, % of all GPUs", "Fragments, % of all GPUs", "Fragments, % of idle GPUs"), strict=True)
+)
+_STEP = 2
+"""Distance between points in percent; finer detail is invisible."""
+
+
+def published_curves(comparison: Comparison, published: Published, workload: str) -> list[Figure]:
+    """Draw a panel per curve and a colour per policy; nothing if the workload has no published run."""
+    means = published.means
+    frame = means[(means["workload"] == workload) & (means["percent"] % _STEP == 0)].dropna()
+    if not len(frame):
+        return []
+    frame = frame.assign(panel=[_PANELS[file] for file in frame["file"]])
+    frame = frame[["policy", "panel", "percent", "ours", "published"]]
+    x = number("percent", "Arrived demand (% of GPUs)", axis={"grid": False, "tickCount": 6})
+    details = tooltip("policy", percent="arrived (%)", ours="simulated", published="published")
+    styles = policy_styles(comparison, frame)
+    wide = {"strokeWidth": 5, "opacity": 0.3}
+    layers = [
+        mark("line", wide, x=x, y=number("published"), color=styles["color"]),
+        mark("line", {"strokeWidth": 1.4}, x=x, y=number("ours"), **styles),
+        mark("circle", {"opacity": 0, "size": 90}, x=x, y=number("ours"), tooltip=details),
+    ]
+    caption = f"Thin lines: simulated means; wide lines: published means. {published.sentence(workload)}"
+    spec = chart(frame, layers, 210, panels="panel", independent="y")
+    return [Figure("published", "Simulated and published results", caption, spec)]

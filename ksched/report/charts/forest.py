@@ -19,8 +19,7 @@ from ksched.report.charts.spec import (
 from ksched.report.page.headlines import HEADLINES, headline_columns, ordered, rows_of, separating_column
 from ksched.report.page.leaders import ranks
 from ksched.report.page.numbers import capitalised, p_text
-from ksched.report.page.significance import VERDICT_NAMES
-from ksched.report.page.terms import name_of
+from ksched.report.page.terms import VERDICT_NAMES, name_of
 
 _SHAPES = {
     "better": "triangle-up",

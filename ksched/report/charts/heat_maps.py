@@ -7,8 +7,7 @@ import math
 import pandas as pd
 
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.charts.curves import DEMAND, time_unit
-from ksched.report.charts.fault_marks import with_faults
+from ksched.report.charts.curves import DEMAND, time_unit, with_faults
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure
 from ksched.report.charts.spec import (
     category,

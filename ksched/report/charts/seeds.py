@@ -1,11 +1,11 @@
-"""Dot plots of a workload's runs, showing the spread between policies and between seeds."""
+"""Plots of a workload's runs by policy, showing the spread between policies and between seeds."""
 
 from __future__ import annotations
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import Figure, Spec
+from ksched.report.charts.figure import NEUTRAL, Figure, Spec
 from ksched.report.charts.spec import (
     category,
     chart,
@@ -68,3 +68,19 @@ def _panel(comparison: Comparison, workload: str, rows: pd.DataFrame, name: str,
         mark("circle", {"size": 70, "opacity": 0.55}, x=x, y=y, color=shade, tooltip=details),
     ]
     return chart(frame, layers, max(48, 26 * len(present))) | {"width": 240, "title": capitalised(name)}
+
+
+def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
+    """Draw bars by reason and policy; ``frame`` is that of series.failures."""
+    present = ordered(list(frame["policy"]), comparison.policies)
+    reasons = list(dict.fromkeys(frame["reason"][frame["pods"] > 0]))[:12]
+    frame = frame[frame["reason"].isin(reasons)]
+    x, y = number("pods", "Unscheduled pods", axis={"tickCount": 4}), category("policy", present)
+    details = tooltip("policy", "reason", pods="mean", lo="minimum", hi="maximum")
+    layers = [
+        mark("bar", x=x, y=y, color=policy_colour(comparison, present) | {"legend": None}, tooltip=details),
+        mark("rule", {"color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
+    ]
+    spec = chart(frame, layers, 20 * len(present), panels="reason")
+    caption = "Pods that were never scheduled, by last reason. Bar: mean; line: range over replicates."
+    return Figure("unscheduled", "Unscheduled pods by reason", caption, spec)

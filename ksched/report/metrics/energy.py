@@ -1,12 +1,82 @@
-"""Energy, its price and its carbon, where the experiment has the key ``energy``."""
+"""Energy, its price and its carbon, from pod allocations over time, where the experiment has the key ``energy``."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
+from typing import Any
 
-from ksched.report.data.energy import energy_options, final_watts, kilowatt_hours
-from ksched.report.data.results import RunTables
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.documents import Document, validated
+from ksched.power import EnergyOptions, NodePower
+from ksched.power.options import HOURS
+from ksched.report.data.occupancy import node_intervals
+from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.registry import metric
+
+Floats = npt.NDArray[np.floating[Any]]
+_HOUR_US = 3_600_000_000
+_MILLI = 1000
+"""Tables have cores and GPUs in thousandths."""
+
+
+def energy_options(run: RunTables) -> EnergyOptions | None:
+    """Return the experiment's key ``energy``; None where it has none."""
+    written = run.run.experiment.get("energy")
+    if written is None or written is False:
+        return None
+    return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
+
+
+def kilowatt_hours(run: RunTables, options: EnergyOptions, rate: float | Sequence[float] = 1.0) -> float:
+    """Integrate the power of all nodes over the run or its window, weighting each hour by its ``rate``."""
+    edges, paid = _paid_hours(run.run.t_end_us, rate)
+    found = _intervals(run.replay)
+    watts = np.where(found["down"], 0.0, _watts(found, options))
+    hours = sum(
+        np.interp(found["end"].clip(*period), edges, paid) - np.interp(found["begin"].clip(*period), edges, paid)
+        for period in (run.periods_us if run.run.is_window_of_replay else [(0, run.run.t_end_us)])
+    )
+    return float((watts * hours).sum()) * options.overhead / 1000
+
+
+def final_watts(run: RunTables, options: EnergyOptions) -> float:
+    """Return the power of all nodes at the end of the run."""
+    nodes = run.nodes[run.nodes["t_remove_us"].isna()]
+    held = nodes.rename(columns={"final_cpu_milli": "cpu", "final_gpu_milli": "gpu", "final_pods": "pods"})
+    return float(_watts(held, options).sum()) * options.overhead
+
+
+def _paid_hours(end_us: int, rate: float | Sequence[float]) -> tuple[Floats, Floats]:
+    """Return times and the rate-weighted hours up to each, for linear interpolation."""
+    hours = max(1, -(-end_us // _HOUR_US))
+    by_hour = np.broadcast_to(np.asarray(rate, dtype=np.float64), (HOURS,) if np.ndim(rate) else ())
+    each = np.resize(by_hour, hours)
+    return np.arange(hours + 1) * float(_HOUR_US), np.concatenate([[0.0], np.cumsum(each)])
+
+
+@once_a_run
+def _intervals(run: RunTables) -> pd.DataFrame:
+    """Return the intervals of constant allocation, each with its node's hardware."""
+    intervals = node_intervals(run)
+    hardware = run.nodes[["node", "cpu_milli", "gpu_count", "gpu_model"]].take(intervals["row"].to_numpy())
+    return hardware.reset_index(drop=True).join(intervals.assign(end=intervals["end"].clip(upper=run.run.t_end_us)))
+
+
+def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:
+    """Compute the power of each row's node at its allocation."""
+    watts = NodePower(options).watts(
+        held["node"].to_numpy(dtype="object"),
+        held["cpu"].to_numpy() / _MILLI,
+        held["cpu_milli"].to_numpy() / _MILLI,
+        held["gpu_model"].astype("object").fillna("").to_numpy(dtype="object"),
+        held["gpu"].to_numpy() / _MILLI,
+        held["gpu_count"].to_numpy(),
+    )
+    return np.where(held["pods"].to_numpy() > 0, watts, 0.0) if options.switch_off_empty else watts
 
 
 @metric("energy", title="Energy", unit="kWh", better="lower")

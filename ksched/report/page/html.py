@@ -15,7 +15,6 @@ from ksched.report.analysis.divergence import Divergence
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
 from ksched.report.page import summary, validity
-from ksched.report.page.descriptions import policy_descriptions
 from ksched.report.page.headlines import (
     Column,
     legends,
@@ -23,15 +22,21 @@ from ksched.report.page.headlines import (
     other_primary_columns,
     separating_column,
 )
-from ksched.report.page.job_balance import job_counts
-from ksched.report.page.metric_rows import COLUMNS as METRIC_COLUMNS
-from ksched.report.page.metric_rows import metric_rows, whole
 from ksched.report.page.numbers import NOTHING, scale
-from ksched.report.page.overview import describe_workload, describe_workloads, table_notes
-from ksched.report.page.section import Section
-from ksched.report.page.tables import Cell, Matrix, policy_table, workload_table
+from ksched.report.page.overview import describe_workload, describe_workloads, policy_descriptions, table_notes
+from ksched.report.page.tables import COLUMNS as METRIC_COLUMNS
+from ksched.report.page.tables import (
+    Cell,
+    Matrix,
+    Section,
+    job_counts,
+    metric_rows,
+    policy_table,
+    whole,
+    workload_table,
+)
 from ksched.report.page.terms import display_name
-from ksched.report.views.gantt import gantt
+from ksched.report.views.node_use import gantt
 from ksched.report.views.series import unscheduled_table
 from ksched.result_directory.layout import kubernetes_of
 from ksched.shipped import shipped

@@ -1,4 +1,4 @@
-"""Describe the context of the main table: the workload, what the replicates vary, and the notation."""
+"""Describe the context of the main table: the workload, the policies, what the replicates vary, and the notation."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.diagnosis import seed_variation
-from ksched.report.analysis.workload import is_synthetic
+from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, column_name, separating_column
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.views.series import empty_fragmentation
+from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 MOST_NAMED = 3
 """Workloads that are described, and policies whose wins are counted, on the first screen."""
@@ -142,3 +142,13 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
                     "because some pods never fit some nodes."
                 )
     return list(dict.fromkeys(notes))
+
+
+def policy_descriptions(comparison: Comparison) -> dict[str, str]:
+    """Map each policy to its description, or to "" if it has none."""
+    known = read_json(comparison.results.directory / POLICIES_FILE).get("ideas") or {}
+    runs = comparison.per_run[["policy", "run_id"]].drop_duplicates()
+    found = dict.fromkeys(comparison.policies, "")
+    for policy, run_id in runs.itertuples(index=False):
+        found[policy] = found[policy] or str(known.get(run_id, ""))
+    return found

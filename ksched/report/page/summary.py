@@ -11,7 +11,7 @@ from typing import Any
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.grid import joined
-from ksched.report.analysis.rules import DIFFERENT_RULES
+from ksched.report.analysis.work import DIFFERENT_RULES
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.headlines import (
     HEADLINES,
@@ -24,15 +24,15 @@ from ksched.report.page.headlines import (
     rows_of,
     separating_column,
 )
-from ksched.report.page.job_balance import less_work_sentences
 from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_row, whole_sentence
 from ksched.report.page.numbers import Scale, change, listed, row_scale
 from ksched.report.page.overview import MOST_NAMED, scope
-from ksched.report.page.significance import Significance, caveat, significance
-from ksched.report.page.terms import clause, name_of, row_name
+from ksched.report.page.terms import Significance, caveat, clause, name_of, row_name, significance
 from ksched.report.page.validity import cannot_separate, preemption_conflict
 
 Row = Mapping[str, Any]
+_MOST_EXPLAINED = 3
+_MOST_LISTED = 6
 
 
 @dataclass(frozen=True)
@@ -122,6 +122,29 @@ def finding(comparison: Comparison) -> str:
     axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
     answer = [_answer(comparison), *(_contradictions(comparison) if len(comparison.frame) else [])]
     return " ".join([*axes, *empty, *less_work_sentences(comparison), *answer, *best, *limits])
+
+
+def less_work_sentences(comparison: Comparison) -> list[str]:
+    """Report which policies did less work than another, and by how much."""
+    sentences = {}
+    for policy in comparison.policies:
+        # A policy that placed no pod has a sentence of its own.
+        workloads = [
+            w
+            for w in comparison.workloads
+            if comparison.shortfalls(policy, w) and (policy, w) not in comparison.refusals
+        ]
+        if not workloads:
+            continue
+        other, gap = next(iter(comparison.shortfalls(policy, workloads[0]).items()))
+        scope = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
+        more = f", and less than another policy on {len(workloads) - 1} more" if len(workloads) > 1 else ""
+        sentences[policy] = f"{policy} did less work than {other}{scope} ({gap}){more}."
+    if len(sentences) <= _MOST_EXPLAINED:
+        return list(sentences.values())
+    first, *rest = sentences
+    names = listed(rest) if len(rest) <= _MOST_LISTED else f"{len(rest)} more policies"
+    return [sentences[first], f"{names} also did less work than another policy."]
 
 
 def _contradictions(comparison: Comparison) -> list[str]:

@@ -13,18 +13,17 @@ from ksched import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
 from ksched.report.page import summary, validity
-from ksched.report.page.descriptions import policy_descriptions
 from ksched.report.page.headlines import (
     legends,
     main_columns,
     other_primary_columns,
     separating_column,
 )
-from ksched.report.page.job_balance import job_counts
-from ksched.report.page.overview import describe_workloads, table_notes
+from ksched.report.page.overview import describe_workloads, policy_descriptions, table_notes
 from ksched.report.page.tables import (
     Cell,
     Matrix,
+    job_counts,
     metric_columns,
     policy_table,
 )

@@ -11,14 +11,13 @@ import pandas as pd
 from ksched.report import statistics
 from ksched.report.analysis.batches import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.rules import KEY, Rules, preempt_differently
-from ksched.report.analysis.work import TOLERANCE, rules_by_seed
+from ksched.report.analysis.work import KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, ordered, rows_of
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
 from ksched.report.page.terms import row_name
-from ksched.report.statistics.heavy_tails import CALIBRATED_FROM
+from ksched.report.statistics.intervals import CALIBRATED_FROM
 
 _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 

@@ -4,14 +4,11 @@ Two runs with the same workload and seed form a pair. Shared noise, such as a ba
 difference, so most functions work on paired differences.
 
 Modules:
-    paired: The complete comparison of two policies.
-    intervals: Confidence intervals of a mean.
-    heavy_tails: Intervals over draws or windows of a workload.
+    paired: The complete comparison of two policies, its significance tests and Holm's correction.
+    intervals: Confidence intervals of a mean, also over draws or windows of a workload.
     batch_means: Independent batches from the windows of one replay.
-    paired_tests: Significance tests and Holm's correction.
     effect_sizes: Standardized, rank-based and relative effects.
-    power: Required seeds and detectable differences.
-    stopping: The sequential stopping rule.
+    power: Required seeds, detectable differences and the sequential stopping rule.
     resampling: Block and job bootstraps for a single trace.
     ranks: Rankings over many workloads.
     coverage: A command that measures the intervals' coverage.
@@ -40,15 +37,25 @@ from ksched.report.statistics.paired import (
     SINGLE,
     TIED,
     PairedDifference,
+    holm,
     matched,
     paired_difference,
+    permutation_p,
+    t_test_p,
+    wilcoxon_p,
 )
-from ksched.report.statistics.paired_tests import holm, permutation_p, t_test_p, wilcoxon_p
-from ksched.report.statistics.power import PowerNote, detectable_difference, pairs_needed, power, power_note
+from ksched.report.statistics.power import (
+    PowerNote,
+    Precision,
+    detectable_difference,
+    enough,
+    pairs_needed,
+    power,
+    power_note,
+)
 from ksched.report.statistics.ranks import RankComparison, average_ranks, compare_ranks, friedman, nemenyi_difference
 from ksched.report.statistics.resampling import Resampled, block_bootstrap, block_length, job_bootstrap
 from ksched.report.statistics.samples import skewness
-from ksched.report.statistics.stopping import Precision, enough
 
 __all__ = [
     "BOOTSTRAP_FROM",

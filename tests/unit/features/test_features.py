@@ -28,7 +28,7 @@ FEATURE = Toy
 """,
     "toy/report.py": """
 from ksched.report import Metric
-from ksched.report.page.section import Section
+from ksched.report.page.tables import Section
 
 METRICS = (Metric("toy_size", "Toy size", "", "none", lambda run: run.optional("toys")["size"].sum()),)
 

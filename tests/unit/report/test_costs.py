@@ -15,7 +15,7 @@ from rich.console import Console
 from ksched.features.control_plane import report as control_plane
 from ksched.features.traffic import report as traffic
 from ksched.report import Comparison, charts, compare, comparison_table, open_results
-from ksched.report.charts.fault_marks import collect_marks
+from ksched.report.charts.curves import collect_marks
 from ksched.report.page import html
 from ksched.report.page.sections import all_sections, interruptions
 

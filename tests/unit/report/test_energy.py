@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ksched.power import EnergyOptions
-from ksched.report.data.energy import final_watts, kilowatt_hours
+from ksched.report.metrics.energy import final_watts, kilowatt_hours
 from ksched.report.page.sections.energy import assumed
 
 from .fabricated import small_run

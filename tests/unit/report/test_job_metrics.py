@@ -14,9 +14,8 @@ from ksched.errors import InputError
 from ksched.report import Comparison, comparison_table, metric
 from ksched.report.page import validity
 from ksched.report.page.headlines import Column
-from ksched.report.page.job_balance import job_counts
 from ksched.report.page.leaders import leaders
-from ksched.report.page.tables import metric_cell
+from ksched.report.page.tables import job_counts, metric_cell
 from tests.unit.experiments.small import GIB, S, make_trace
 
 CHECKPOINTS = {"checkpoints": [{"every": 0}]}

@@ -10,12 +10,11 @@ import numpy as np
 import pytest
 
 from ksched.report import Comparison, Results, Run, RunTables, all_metrics, compare, write_report
-from ksched.report.analysis.diagnosis import Refusals
-from ksched.report.analysis.workload import workload_profile
+from ksched.report.analysis.diagnosis import Refusals, workload_profile
 from ksched.report.export.latex import main_table
 from ksched.report.page import overview, summary, validity
 from ksched.report.page.headlines import Column
-from ksched.report.views import gantt, series
+from ksched.report.views import node_use, series
 from tests.unit.messages import Mentions
 
 from .fabricated import small_run
@@ -103,11 +102,11 @@ def test_the_fragmentation_of_the_empty_cluster_is_stated(windows: Comparison) -
 
 
 def test_gantt_bars_are_the_pods(windows: Comparison, monkeypatch: pytest.MonkeyPatch) -> None:
-    default, mine = gantt.gantt(windows, "workload").runs
+    default, mine = node_use.gantt(windows, "workload").runs
     assert np.cumsum(default["gap"]).tolist() == [0, 12_000, 30_000]
     assert (mine["duration"], mine["wait"]) == ([15_000, 10_000, 70_000], [0, 1000, 10_000])
-    monkeypatch.setattr(gantt, "BAR_BUDGET", 4)
-    limited = gantt.gantt(windows, "workload")
+    monkeypatch.setattr(node_use, "BAR_BUDGET", 4)
+    limited = node_use.gantt(windows, "workload")
     assert limited.jobs == ["w0", "w1"] and "2 pods" in limited.caption
 
 

@@ -12,8 +12,7 @@ import pytest
 
 from ksched.report import Comparison, charts, write_report
 from ksched.report.page import sections
-from ksched.report.page.section import Section
-from ksched.report.page.tables import Cell, Matrix, metric_table
+from ksched.report.page.tables import Cell, Matrix, Section, metric_table
 
 
 def users(comparison: Comparison, workload: str) -> Section:

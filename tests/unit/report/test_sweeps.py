@@ -10,8 +10,8 @@ import pandas as pd
 import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
+from ksched.report.charts.sweep import sweep, swept_axes
 from ksched.report.page.headlines import Column
-from ksched.report.views.sweeps import sweep, swept_axes
 
 from .fabricated import Effect, Plan, fabricate
 

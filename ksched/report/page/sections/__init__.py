@@ -4,8 +4,7 @@ To add one, write ``ksched/report/page/sections/users.py`` with a function ``sec
 :data:`SECTIONS`, where the order is that of the page::
 
     from ksched.report.analysis.comparison import Comparison
-    from ksched.report.page.section import Section
-    from ksched.report.page.tables import metric_table, part_table
+    from ksched.report.page.tables import Section, metric_table, part_table
     from ksched.report.views.series import runs_of
 
     def section(comparison: Comparison, workload: str) -> Section | None:
@@ -40,7 +39,7 @@ from importlib import import_module
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.section import Section
+from ksched.report.page.tables import Section
 
 SECTIONS = ("recorded", "classes", "times", "owners", "interruptions", "energy")
 """Modules of this package, in page order. The features' sections follow them."""

@@ -5,9 +5,8 @@ from __future__ import annotations
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.page.numbers import listed
-from ksched.report.page.section import Section
-from ksched.report.page.significance import Significance, significance
-from ksched.report.page.tables import part_table
+from ksched.report.page.tables import Section, part_table
+from ksched.report.page.terms import Significance, significance
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
 

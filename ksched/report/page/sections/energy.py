@@ -10,10 +10,9 @@ import pandas as pd
 from ksched.power import EnergyOptions, NodePower
 from ksched.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.energy import energy_options
+from ksched.report.metrics.energy import energy_options
 from ksched.report.page.numbers import listed
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import runs_of
 
 METRICS = ("energy", "energy_price", "carbon", "power_final")

@@ -5,8 +5,7 @@ from __future__ import annotations
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
-from ksched.report.page.section import Section
-from ksched.report.page.tables import metric_table
+from ksched.report.page.tables import Section, metric_table
 
 
 def section(comparison: Comparison, workload: str) -> Section:

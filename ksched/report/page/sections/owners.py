@@ -9,8 +9,7 @@ from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip
 from ksched.report.page.numbers import listed, scale, shared_scale
-from ksched.report.page.section import Section
-from ksched.report.page.tables import Cell, Matrix, metric_table
+from ksched.report.page.tables import Cell, Matrix, Section, metric_table
 from ksched.report.views.series import runs_of
 from ksched.report.views.shares import OTHERS, shares_over_time
 

@@ -7,8 +7,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.page.numbers import shared_scale
-from ksched.report.page.section import Section
-from ksched.report.page.tables import Cell, Matrix
+from ksched.report.page.tables import Cell, Matrix, Section
 from ksched.report.views.series import runs_of
 
 _TITLES = {

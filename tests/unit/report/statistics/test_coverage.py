@@ -12,7 +12,7 @@ import pytest
 from scipy import stats
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics import coverage, queue_coverage
+from ksched.report.statistics import coverage
 from ksched.report.statistics.coverage import DISTRIBUTIONS, SIZES, interval_coverage, stopping_coverage
 from ksched.report.statistics.intervals import Method
 
@@ -103,7 +103,7 @@ def test_importing_the_statistics_loads_no_scipy() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("measure", [queue_coverage.draw_coverage, queue_coverage.window_coverage])
+@pytest.mark.parametrize("measure", [coverage.draw_coverage, coverage.window_coverage])
 def test_intervals_cover_sjf_against_fifo_on_heavy_tails_where_student_does_not(measure) -> None:
     found, same = (measure("70% load, sigma 1.8", pair, 8, rounds=200, seed=1) for pair in ("SJF", "A/A"))
     assert found.student < 0.88 and min(found.absolute, found.relative) >= 0.92
@@ -113,4 +113,4 @@ def test_intervals_cover_sjf_against_fifo_on_heavy_tails_where_student_does_not(
 def test_the_queue_agrees_with_pollaczek_and_khinchine() -> None:
     rng = resampling_generator("queue")
     arrivals, sizes = rng.exponential(2, 40_000).cumsum(), rng.uniform(0, 2, 40_000)
-    assert queue_coverage.waits(arrivals, sizes, arrivals).mean() == pytest.approx(0.5 * (4 / 3) / (2 * 0.5), rel=0.05)
+    assert coverage.waits(arrivals, sizes, arrivals).mean() == pytest.approx(0.5 * (4 / 3) / (2 * 0.5), rel=0.05)
