@@ -14,7 +14,6 @@ from ksched.cli import (
     conformance,
     diff,
     explain,
-    extender,
     init,
     life,
     play,
@@ -84,7 +83,7 @@ app.command()(explain.explain)
 app.command()(snapshot.snapshot)
 app.command()(serve.serve)
 app.command()(scheduler.scheduler)
-app.command()(extender.extender)
+app.command()(scheduler.extender)
 app.command()(diff.diff)
 app.command()(life.life)
 app.command()(conformance.conformance)

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from ksched.cli.options import DataFolder
-from ksched.cli.plugins import parse_arguments
+from ksched.cli.plugins import parse_arguments, warn_of_plugin
 from ksched.cli.run import Jobs, console, exiting_on_interrupt
 from ksched.errors import KschedError, short_path
 
@@ -41,7 +41,6 @@ def benchmark(
 ) -> None:
     """Score a policy against the strongest shipped policies on a fixed suite of contended scenarios."""
     from ksched.benchmark import run_benchmark
-    from ksched.cli.own_plugins import warn_of_plugin
     from ksched.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
     from ksched.experiments.store import writing

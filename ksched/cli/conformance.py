@@ -233,8 +233,7 @@ def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
 
 def compare_replays(folder: Path, *, record: int, jobs: int) -> None:
     """Print real and simulated figures of a trace. Exit code 1 if the realistic preset misses a mean wait."""
-    from ksched.cli import wide_table
-    from ksched.common.terminal import Console
+    from ksched.common import terminal
     from ksched.conformance import replays
 
     for file in replays.record(folder, record) if record else ():
@@ -254,7 +253,7 @@ def compare_replays(folder: Path, *, record: int, jobs: int) -> None:
             if source == "realistic" and not replays.agrees(wait, real):
                 missed.append(policy)
     header = ("policy", "source", "runs", "wait (s)", "range", "error", "makespan (s)", "attempts", "preempted")
-    wide_table.print_table(Console(highlight=False), header, rows)
+    terminal.print_table(terminal.Console(highlight=False), header, rows)
     criterion = f"within {replays.TOLERANCE:.0%} of the real one, or within the range of the real runs"
     if missed:
         typer.echo(f"with the realistic preset, the mean wait of {', '.join(missed)} is not {criterion}")

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from ksched.cli.wide_table import print_table, same_in_all
-from ksched.common.terminal import Console
+from ksched.common.terminal import Console, print_table, same_in_all
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:

@@ -13,9 +13,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
-from ksched.cli.timing_text import print_timing
-from ksched.cli.wide_table import print_table, same_in_all
-from ksched.common.terminal import Console
+from ksched.cli.plugins import warn_of_own_plugins
+from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.errors import short_path
 
 if TYPE_CHECKING:
@@ -163,7 +162,6 @@ def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, r
 
 
 def _check_plugins(plan: Plan, output: Path | None) -> None:
-    from ksched.cli.own_plugins import warn_of_own_plugins
     from ksched.experiments.sweep import default_output
     from ksched.result_directory.layout import ResultDirectory
 
@@ -223,4 +221,44 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
         out.print(f"... and {len(states) - _SHOWN_RUNS:,} more")
     console.print(
         f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}", markup=False
+    )
+
+
+_SHOWN_PLUGINS = 20
+
+
+def print_timing(sweep: Sweep) -> None:
+    """Print the plugins' time, summed over the runs that were made just now."""
+    from ksched.inspection.timing import per_plugin, timing
+
+    console = Console(highlight=False)
+    if not sweep.result.done:
+        console.print("\nNo plugin was timed because all runs were reused; choose a new -o DIR.")
+        return
+    times = timing(sweep.directory)
+    times = times[times["run_id"].isin(sweep.result.done)]
+    rows = per_plugin(times)
+    total = float(rows["seconds"].sum())
+    table = plain_table("plugin", "point", numbers=("seconds", "share", "calls", "us/call", "rows", "reused"))
+    for row in rows.head(_SHOWN_PLUGINS).to_dict("records"):
+        table.add_row(*_timing_cells(row, total))
+    console.print(f"\nPlugin timing, {times['run_id'].nunique()} runs, {total:.3g} s in total")
+    console.print(table)
+    if len(rows) > _SHOWN_PLUGINS:
+        console.print(
+            f"... and {len(rows) - _SHOWN_PLUGINS} more: ksched.timing({str(sweep.directory)!r})", markup=False
+        )
+
+
+def _timing_cells(row: dict[Any, Any], total: float) -> tuple[str, ...]:
+    seconds, calls = float(row["seconds"]), int(row["calls"])
+    return (
+        str(row["plugin"]),
+        str(row["point"]),
+        f"{seconds:.3f}",
+        f"{seconds / total:.1%}" if total else "",
+        f"{calls:,}",
+        f"{1e6 * seconds / calls:.1f}" if calls else "",
+        f"{int(row['rows']):,}" if row["rows"] else "",
+        f"{row['reused']:.1%}" if row["reused"] == row["reused"] else "",
     )

@@ -1,8 +1,11 @@
-"""``ksched traces``: list, inspect, validate, import, convert and generate workload traces."""
+"""``ksched traces``: list, inspect, validate, import, edit, convert and generate workload traces."""
 
+from __future__ import annotations
+
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.table import Table
@@ -10,22 +13,195 @@ from rich.text import Text
 
 from ksched.cli.options import Force, RawData, TraceName
 from ksched.cli.trace_describe import describe, fit
-from ksched.cli.trace_edit import edit
-from ksched.cli.trace_import import contents, import_trace, print_import_notes
 from ksched.common.terminal import Console
 from ksched.errors import InputError
+
+if TYPE_CHECKING:
+    from ksched.traces.schema import Manifest
+    from ksched.traces.trace import Trace
 
 app = typer.Typer(help="Inspect, validate, import, edit and generate workload traces.", no_args_is_help=True)
 
 Output = Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace.")]
 
-app.command("import")(import_trace)
-app.command()(edit)
-app.command()(describe)
-app.command()(fit)
-
 NAME_WIDTH = 32
 SEVERITY_STYLE = {"error": "bold red", "warning": "yellow", "info": "dim"}
+NODES = "nodes."
+
+
+@app.command("import")
+def import_trace(
+    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="Job table: CSV, Parquet, Excel or sacct output.")],
+    nodes: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
+    ] = None,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", metavar="DIR", help="Where to write the trace; default: its name.")
+    ] = None,
+    column: Annotated[
+        list[str] | None,
+        typer.Option(metavar="cpu=COLUMN", help="Select a column that is not recognized by name; repeatable."),
+    ] = None,
+    unit: Annotated[list[str] | None, typer.Option(metavar="memory=GiB", help="Unit of a column; repeatable.")] = None,
+    time_format: Annotated[
+        str | None, typer.Option(metavar="FORMAT", help="Date format, such as '%d.%m.%Y %H:%M'.")
+    ] = None,
+    timezone: Annotated[
+        str | None, typer.Option(metavar="ZONE", help="Zone of times without an offset, such as Asia/Shanghai.")
+    ] = None,
+    decimal: Annotated[
+        str | None, typer.Option(metavar="point|comma", help="Decimal mark; default: inferred per column.")
+    ] = None,
+    gangs: Annotated[bool, typer.Option("--gangs", help="Gang-schedule the pods of each job.")] = False,
+    total: Annotated[
+        list[str] | None,
+        typer.Option(metavar="gpu", help="A request that is the total over the pods of a row, or none; repeatable."),
+    ] = None,
+    preempt: Annotated[
+        bool | None,
+        typer.Option("--preempt/--no-preempt", help="Whether higher priorities preempt; default: inferred."),
+    ] = None,
+    drop_faulty: Annotated[
+        bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
+    ] = False,
+    name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
+    force: Force = False,
+) -> None:
+    """Import a table of jobs, or Slurm accounting data, as a trace.
+
+    Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN.
+    """
+    from ksched.traces import from_jobs, write_trace
+
+    columns, node_columns = _pairs("--column", column)
+    units, node_units = _pairs("--unit", unit)
+    trace = from_jobs(
+        jobs,
+        nodes,
+        name=name,
+        columns=columns,
+        units=units,
+        node_columns=node_columns,
+        node_units=node_units,
+        time_format=time_format,
+        timezone=timezone,
+        decimal=decimal,
+        gangs=gangs,
+        totals=total or (),
+        preempt=preempt,
+        drop_faulty=drop_faulty,
+    )
+    folder = output or Path(trace.name)
+    manifest = write_trace(trace, folder, force=force)
+    print_import_notes(manifest)
+    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
+
+
+def contents(trace: Trace) -> str:
+    """List the size of each table. A row of ``nodes`` may stand for many nodes."""
+    counts = {name: len(table) for name, table in trace.tables().items()}
+    counts["nodes"] = int(trace.nodes["count"].to_numpy().sum())
+    return ", ".join(f"{count:,} {name.removesuffix('s') if count == 1 else name}" for name, count in counts.items())
+
+
+def print_import_notes(manifest: Manifest) -> None:
+    """Print how each column was read, and how many rows were changed or dropped for each reason."""
+    console = Console(highlight=False)
+    if manifest.columns:
+        table = Table("read as", "column", box=None)
+        for meaning, column in manifest.columns.items():
+            table.add_row(meaning, column)
+        console.print(table)
+    for note in manifest.import_notes():
+        console.print(note, soft_wrap=True)
+
+
+def _pairs(option: str, given: Sequence[str] | None) -> tuple[dict[str, str], dict[str, str]]:
+    """Split ``MEANING=VALUE`` options into those for jobs and those for nodes."""
+    jobs: dict[str, str] = {}
+    nodes: dict[str, str] = {}
+    for text in given or ():
+        meaning, equals, value = text.partition("=")
+        if not equals:
+            raise InputError(f"{option} {text}: expected MEANING=VALUE", hint="for example cpu=plan_cpu")
+        chosen = nodes if meaning.startswith(NODES) else jobs
+        chosen[meaning.removeprefix(NODES).strip()] = value.strip()
+    return jobs, nodes
+
+
+@app.command()
+def edit(
+    trace: TraceName,
+    output: Annotated[Path, typer.Option("--output", "-o", metavar="DIR", help="Where to write the result.")],
+    begin: Annotated[
+        str | None,
+        typer.Option("--from", metavar="TIME", help="Start of the window: 2h, a date or 'first'."),
+    ] = None,
+    to: Annotated[
+        str | None, typer.Option("--to", metavar="TIME", help="End of the window, by submission time.")
+    ] = None,
+    where: Annotated[
+        str | None, typer.Option(metavar="EXPRESSION", help="Filter jobs, e.g. 'user == ann and gpus >= 2'.")
+    ] = None,
+    sample: Annotated[str | None, typer.Option(metavar="10%", help="Keep this share of the jobs.")] = None,
+    by: Annotated[str, typer.Option(metavar="job|user", help="Sample by job or by user.")] = "job",
+    seed: Annotated[int, typer.Option(help="Random seed for --sample and the marks.")] = 0,
+    load: Annotated[float, typer.Option(help="Multiply the arrival rate; run times are unchanged.")] = 1,
+    nodes: Annotated[
+        str | None, typer.Option(metavar="50|50%|LIST", help="A node count, a node table (CSV) or another trace.")
+    ] = None,
+    node_count: Annotated[
+        list[str] | None, typer.Option(metavar="KIND=20", help="The count of one kind of node; repeatable.")
+    ] = None,
+    mark_nodes: Annotated[
+        list[str] | None,
+        typer.Option(metavar="YAML", help="Label or taint nodes: '{share: 30%, labels: disk=ssd}'; repeatable."),
+    ] = None,
+    mark_jobs: Annotated[
+        list[str] | None,
+        typer.Option(metavar="YAML", help="Constrain jobs: '{share: 10%, node_selector: disk=ssd}'; repeatable."),
+    ] = None,
+    join: Annotated[
+        list[str] | None, typer.Option(metavar="TRACE", help="Add the jobs of this trace first; repeatable.")
+    ] = None,
+    data: RawData = None,
+    force: Force = False,
+) -> None:
+    """Cut, filter, sample or join a trace, or change its load, nodes or constraints. The manifest records the edits.
+
+    Columns for --where: state, user, queue, app, name, kind, priority, pods, cpu, memory, gpus, model, run, submit.
+    """
+    from ksched.documents import Document, load_documents, validated
+    from ksched.traces import load_trace, write_trace
+    from ksched.traces.edit import TraceEdits, edit_trace
+    from ksched.traces.edit.marks import JobMark, NodeMark
+
+    asked: dict[str, Any] = {
+        "from": begin, "to": to, "where": where, "sample": sample, "by": by, "seed": seed, "load": load,
+        "nodes": nodes, "join": join or [], "node_counts": dict(text.rpartition("=")[::2] for text in node_count or ()),
+    }  # fmt: skip
+    if "" in asked["node_counts"]:
+        raise InputError("expected KIND=COUNT", where="--node-count", hint="for example T4=20 or 'gpus == 0=50%'")
+    for key, texts in (("mark_nodes", mark_nodes), ("mark_jobs", mark_jobs)):
+        marks = [one for text in texts or () for one in load_documents(text, f"--{key.replace('_', '-')}")]
+        if not all(isinstance(mark.data, dict) for mark in marks):
+            hint = "write for example '{share: 30%, labels: disk=ssd}'"
+            raise InputError("expected a mapping", where=f"--{key.replace('_', '-')}", hint=hint)
+        asked[key] = [validated(NodeMark if key == "mark_nodes" else JobMark, mark) for mark in marks]
+    edits = validated(
+        TraceEdits, Document({key: value for key, value in asked.items() if value is not None}, "options")
+    )
+    made = edit_trace(load_trace(trace, data=data), edits, data=data)
+    made.manifest = made.manifest.model_copy(update={"name": output.resolve().name})
+    manifest = write_trace(made, output, force=force)
+    console = Console(soft_wrap=True, highlight=False)
+    for line in manifest.edits:
+        console.print(line, markup=False)
+    console.print(f"{output}: {contents(made)}; content hash {manifest.content_hash}", markup=False)
+
+
+app.command()(describe)
+app.command()(fit)
 
 
 @app.command("list")

@@ -1,8 +1,8 @@
-"""Terminal output that prints user-supplied names literally."""
+"""Terminal output that prints user-supplied names literally, and drops columns, never digits, to fit."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import rich.console
@@ -38,3 +38,33 @@ def plain_table(*texts: str, numbers: Iterable[str] = ()) -> Table:
 def indented(content: rich.console.RenderableType, spaces: int = 2) -> Padding:
     """Indent every line of ``content``."""
     return Padding(content, (0, 0, 0, spaces), expand=False)
+
+
+def print_table(
+    console: rich.console.Console,
+    header: Sequence[str],
+    rows: Sequence[Sequence[str]],
+    *,
+    dispensable: Iterable[str] = (),
+) -> None:
+    """Print a table, dropping ``dispensable`` columns in order until it fits."""
+    widths = {name: max(map(len, column)) for name, *column in zip(header, header, *rows, strict=True)}
+    for name in dispensable:
+        if _total(widths) <= console.width:
+            break
+        del widths[name]
+    table = Table(*widths, box=None, pad_edge=False)
+    for row in rows:
+        table.add_row(*(cell for name, cell in zip(header, row, strict=True) if name in widths))
+    if _total(widths) > console.width:
+        console.width = _total(widths)  # lines that the terminal wraps can be read, cut numbers cannot
+    console.print(table)
+
+
+def _total(widths: dict[str, int]) -> int:
+    return sum(widths.values()) + 2 * len(widths)
+
+
+def same_in_all(header: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return the columns that are constant across rows."""
+    return [name for name, *column in zip(header, *rows, strict=True) if len(set(column)) == 1]

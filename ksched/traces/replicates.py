@@ -16,7 +16,7 @@ from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.edit.window import time_of
+from ksched.traces.edit.tables import time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.sources import load_trace
 from ksched.traces.times import first_submission

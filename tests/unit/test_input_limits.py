@@ -5,8 +5,7 @@ import sys
 
 import pytest
 
-from ksched.cli.wide_table import print_table
-from ksched.common.terminal import Console
+from ksched.common.terminal import Console, print_table
 
 EXPERIMENT = "name: e\ntrace: {name: quickstart}\n"
 DEPLOYMENT = """{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {replicas: 1000000000,

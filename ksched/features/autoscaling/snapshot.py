@@ -1,17 +1,26 @@
-"""An autoscaler's snapshot of the cluster, updated by watches, and predicates for moving pods."""
+"""An autoscaler's snapshot of the cluster: updated by watches, and changed tentatively to simulate placements.
+
+Those use the filters of the scheduler's profile, as the cluster-autoscaler runs them over its ClusterSnapshot.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.framework_objects import start_informers
-from ksched.features.autoscaling.daemons import Daemons
-from ksched.features.autoscaling.trials import Trials, unplaced
-from ksched.framework import SchedulerConfiguration
+from ksched.cluster.controllers.apps.daemon_pods import Placement, is_updated, unpinned_pod
+from ksched.features.autoscaling.cloud import Cloud
+from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.cache import SchedulerCache, node_table
+from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
+from ksched.objects import default
+from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -19,7 +28,161 @@ from ksched.objects.gpu import device_indices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import FINISHED, MIRROR_POD
-from ksched.tables import PodView
+from ksched.tables import Memo, NodeTable, PodView
+
+
+class Trials:
+    """A node ``table`` with every profile's filters; changes inside ``with trying():`` are tentative."""
+
+    def __init__(self, table: NodeTable, configuration: SchedulerConfiguration, objects: Listers, seed: int) -> None:
+        self.table = table
+        self.objects = objects
+        self._frameworks = {
+            profile.scheduler_name: Framework(profile, table, seed=seed, objects=objects)
+            for profile in configuration.profiles
+        }
+        self._undo: list[Callable[[], object]] = []
+
+    @ignoring_division_by_zero
+    def fitting(self, pod: PodView) -> list[str]:
+        """List the nodes that pass the filters of the pod's profile, in table order."""
+        framework, table = self._frameworks.get(pod.scheduler_name), self.table
+        if framework is None or not table.n:
+            return []
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        outcome = evaluation.pre_filter()
+        if outcome.status is not None:
+            return []
+        names = [table.nodes[row].name for row in evaluation.filter().feasible_rows().tolist()]
+        return names if outcome.node_names is None else [name for name in names if name in outcome.node_names]
+
+    def node(self, name: str) -> Node:
+        """Return the node of this name."""
+        return self.table.nodes[self.table.index[name]]
+
+    def scheduled_node(self, pod: PodView) -> str | None:
+        """Return the node that the filters and scores of the pod's profile choose, if any."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        return None if framework is None else framework.schedule(pod).node
+
+    def is_local(self, pod: PodView) -> bool:
+        """Test whether the pod's fit on a node is independent of other nodes."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        if framework is None:
+            return True
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        asked = {plugin.name for _, plugin in framework.deciding.filters} - evaluation.pre_filter().skipped
+        return asked <= framework.deciding.node_local
+
+    @contextmanager
+    def trying(self) -> Iterator[Callable[[], None]]:
+        """Undo the block's changes on exit; calling the yielded function defers that to the enclosing block."""
+        begin, kept = len(self._undo), False
+
+        def keep() -> None:
+            nonlocal kept
+            kept = True
+
+        try:
+            yield keep
+        finally:
+            while not kept and len(self._undo) > begin:
+                self._undo.pop()()
+
+    def place(self, pod: PodView, names: Collection[str] | None = None) -> str | None:
+        """Put a pod on the first node that fits, among ``names`` or all; return None if there is none."""
+        found = next((name for name in self.fitting(pod) if names is None or name in names), None)
+        if found is not None:
+            self.put(pod, found)
+        return found
+
+    def put(self, pod: PodView, node_name: str) -> None:
+        """Put a pod on a node, whether it fits or not."""
+        self.table.add_pod(pod, node_name)
+        self._undo.append(partial(self.table.remove_pod, pod.uid))
+
+    def take_off(self, pod: PodView) -> None:
+        """Take a pod off its node."""
+        node_name = self.table.node_of(pod.uid) or ""
+        placed = self.table.remove_pod(pod.uid)
+        self._undo.append(partial(self.table.add_pod, placed.pod, node_name, placed.devices or None))
+
+    def add_node(self, node: Node, own: Iterable[Pod] = ()) -> None:
+        """Add a node with copies of its ``own`` pods, which every node of its kind has."""
+        self.table.add_node(node)
+        self._undo.append(partial(self.table.remove_node, node.name))
+        self.put_copies(own, node.name)
+
+    def put_copies(self, pods: Iterable[Pod], node_name: str) -> None:
+        """Put a copy of each pod on a node, whether it fits or not."""
+        for pod in pods:
+            meta = pod.metadata.replaced(name=f"{pod.name}/{node_name}", uid=None)
+            self.put(PodView(unplaced(pod.replaced(metadata=meta))), node_name)
+
+    def change_node(self, node: Node) -> None:
+        """Replace the node of this name."""
+        before = self.node(node.name)
+        self.table.update_node(node)
+        self._undo.append(partial(self.table.update_node, before))
+
+
+def unplaced(pod: Pod) -> Pod:
+    """Return the pod without its node assignment."""
+    return pod.replaced(spec=pod.spec.replaced(node_name=None)) if pod.spec.node_name else pod
+
+
+@dataclass(slots=True)
+class _Daemon:
+    daemon_set: DaemonSet
+    placement: Placement
+    pod: Pod
+    is_admitted: bool = False
+    """Whether ``pod`` has the spec of a real pod."""
+
+
+class Daemons:
+    """Watches DaemonSets. ``version`` increases whenever :meth:`on` may give another result."""
+
+    def __init__(self, client: Client, on_change: Callable[[], object]) -> None:
+        self.version = 0
+        self._on_change = on_change
+        self._by_uid: dict[str | None, _Daemon] = {}
+        client.informer(DaemonSet, on_add=self._put, on_update=lambda old, new: self._put(new), on_delete=self._remove)
+
+    def __bool__(self) -> bool:
+        return bool(self._by_uid)
+
+    def on(self, node: Node) -> list[Pod]:
+        """Return one pod of each DaemonSet whose selector, affinity and tolerations admit the node."""
+        return [daemon.pod for daemon in self._by_uid.values() if daemon.placement.on(node)[0]]
+
+    def observe(self, pod: Pod) -> None:
+        """Prefer a real pod's spec to the template, because admission may add requests (LimitRange, RuntimeClass)."""
+        owner = pod.metadata.controller
+        daemon = None if owner is None else self._by_uid.get(owner.uid)
+        if daemon is not None and not daemon.is_admitted and is_updated(daemon.daemon_set, pod, ""):
+            spec = pod.spec.replaced(affinity=daemon.pod.spec.affinity, node_name=None)
+            daemon.pod, daemon.is_admitted = daemon.pod.replaced(spec=spec), True
+            self.version += 1
+
+    def _put(self, daemon_set: DaemonSet) -> None:
+        known = self._by_uid.get(daemon_set.metadata.uid)
+        if daemon_set.metadata.deletion_timestamp is not None:
+            self._remove(daemon_set)
+        elif known is None or known.daemon_set.spec.template != daemon_set.spec.template:
+            pod = unpinned_pod(daemon_set, "")
+            meta = pod.metadata.replaced(name=daemon_set.name, namespace=daemon_set.namespace)
+            pod = default(pod.replaced(metadata=meta))
+            self._by_uid[daemon_set.metadata.uid] = _Daemon(daemon_set, Placement(daemon_set), pod)
+            self._changed()
+
+    def _remove(self, daemon_set: DaemonSet) -> None:
+        if self._by_uid.pop(daemon_set.metadata.uid, None) is not None:
+            self._changed()
+
+    def _changed(self) -> None:
+        self.version += 1
+        self._on_change()
 
 
 def is_daemon(pod: Pod) -> bool:
@@ -238,3 +401,38 @@ def is_unschedulable(pod: Pod) -> bool:
     """Test whether the scheduler marked a pod unschedulable."""
     condition = condition_of(pod.status.conditions, "PodScheduled")
     return condition is not None and condition.status == "False" and condition.reason == "Unschedulable"
+
+
+def kind_of(pod: PodView) -> Hashable:
+    """Return a key shared by pods that are equivalent to all filters."""
+    return pod.info, pod.namespace, pod.label_key
+
+
+class Samples:
+    """Fit results, cached per kind of pod until a DaemonSet changes."""
+
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._reset()
+
+    def _reset(self) -> None:
+        daemons = self._snapshot.daemons
+        self._version = daemons.version
+        self._nodes = self._snapshot.apart()
+        for group in self._cloud.groups:
+            node = self._cloud.node(group, group)
+            self._nodes.add_node(node, daemons.on(node))
+        self._groups: Memo[Hashable, frozenset[str]] = Memo()
+
+    def groups_for(self, pod: PodView) -> frozenset[str] | None:
+        """List the groups whose new node fits a pod; return None if that depends on other pods."""
+        if not self._snapshot.is_local(pod):
+            return None
+        if self._version != self._snapshot.daemons.version:
+            self._reset()
+        kind = kind_of(pod)
+        found = self._groups.get(kind)
+        if found is None:
+            found = self._groups[kind] = frozenset(self._nodes.fitting(pod))
+        return found

@@ -14,9 +14,8 @@ from ksched.common.nouns import did_you_mean
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features.faults.injector import FaultRecord, Faults
-from ksched.features.faults.kinds import ApiserverRestart
+from ksched.features.faults.kinds import ApiserverRestart, OfMember, OfNodes
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate
-from ksched.features.faults.targets import OfMember, OfNodes
 from ksched.objects import Node, allocatable_amounts
 from ksched.objects.wellknown import ZONE_LABEL
 from ksched.runs.feature import Feature, Setup

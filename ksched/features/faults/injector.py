@@ -12,8 +12,8 @@ from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import FAIL
 from ksched.common.randomness import keyed_generator
+from ksched.features.faults.kinds import OfNodes, all_nodes
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate, Scheduled
-from ksched.features.faults.targets import OfNodes, all_nodes
 from ksched.objects import Node
 
 if TYPE_CHECKING:

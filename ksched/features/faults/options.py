@@ -16,13 +16,14 @@ from ksched.features.faults.kinds import (
     EtcdPartition,
     EtcdPause,
     EtcdSlowDisk,
+    Fault,
     KubeletStall,
     NodeCrash,
+    OfNodes,
     Partition,
     SlowNetwork,
     SlowRegistry,
 )
-from ksched.features.faults.targets import Fault, OfNodes
 from ksched.sim.delays import Delay, Duration
 
 

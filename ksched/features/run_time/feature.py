@@ -14,9 +14,18 @@ import pyarrow as pa
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work
 from ksched.errors import InputError, KschedError, nearest
-from ksched.features.run_time.models import GPU_MODEL, CpuShares, Factors, MeasuredPairs, SlowedByNeighbours
+from ksched.features.run_time.models import (
+    GPU_MODEL,
+    NODE,
+    CpuShares,
+    Factors,
+    MeasuredPairs,
+    Scaling,
+    SlowedByNeighbours,
+    Span,
+    with_curves,
+)
 from ksched.features.run_time.options import RunTimeOptions
-from ksched.features.run_time.whole_job import NODE, Scaling, Span, with_curves
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.framework.requirements import check_node_label
 from ksched.objects import Node

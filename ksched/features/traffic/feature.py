@@ -1,20 +1,22 @@
-"""Connect the traffic model to a run."""
+"""Connect traffic to a cluster: the model of rates for a trace, or individual requests for a scenario."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError
-from ksched.features.traffic.options import TrafficOptions
-from ksched.features.traffic.requests import Requests
+from ksched.features.traffic.options import Call, TrafficOptions
+from ksched.objects.wellknown import APP_LABEL, RUNNING
 from ksched.runs.feature import Feature
 from ksched.runs.source import Source
+from ksched.sim.kernel import SECOND
 
 if TYPE_CHECKING:
+    from ksched.cluster.proxy.connections import Connection
     from ksched.runs.builder import AssembledCluster
 
 
@@ -65,3 +67,63 @@ class TrafficFeature(Feature[TrafficOptions]):
 
 
 FEATURE = TrafficFeature
+
+
+def call_name(call: Call) -> str:
+    """Return the label of a call's requests."""
+    return f"{call.caller or 'clients'} \N{RIGHTWARDS ARROW} {call.called}"
+
+
+class Requests:
+    """Sends requests while time passes. The pods of a caller take turns, and so do the nodes for clients outside."""
+
+    def __init__(
+        self, cluster: AssembledCluster, options: TrafficOptions, record: Callable[[int, str, str | None], object]
+    ) -> None:
+        self._cluster = cluster
+        self._options = options
+        self._record = record
+        self._sent: set[str] = set()
+        for call in options.listed:
+            cluster.kernel.call_at(call.begin, self._next, call, 0)
+
+    def warnings(self) -> list[str]:
+        """Report calls that never found a caller."""
+        return [
+            f"traffic: no request to {call.called}, because no pod of {call.caller} is running"
+            for call in self._options.listed
+            if call_name(call) not in self._sent
+        ]
+
+    def _next(self, call: Call, number: int) -> None:
+        kernel = self._cluster.kernel
+        if call.end is None or kernel.now <= call.end:
+            self._send(call, number, self._options.retries)
+            kernel.call_at(call.begin + round((number + 1) * SECOND / call.rate), self._next, call, number + 1)
+
+    def _send(self, call: Call, number: int, retries: int) -> None:
+        connection = self._connect(call, number)
+        if connection is None:
+            return
+        connection.close()
+        kernel = self._cluster.kernel
+        if not connection and retries:
+            kernel.call_later(self._options.timeout, self._send, call, number, retries - 1)
+            return
+        self._sent.add(call_name(call))
+        self._record(kernel.now, call_name(call), connection.pod if connection else None)
+
+    def _connect(self, call: Call, number: int) -> Connection | None:
+        """Connect from the next caller in turn; return None if no caller runs."""
+        cluster = self._cluster
+        if call.caller is None:
+            nodes = sorted(cluster.kubelets.by_node)
+            return cluster.connect(call.called, node=nodes[number % len(nodes)], outside=True) if nodes else None
+        callers = [
+            key
+            for key, pod in cluster.pods().items()
+            if pod.status.phase == RUNNING
+            and pod.spec.node_name in cluster.kubelets.by_node
+            and call.caller in (pod.name, pod.metadata.labels.get(APP_LABEL))
+        ]
+        return cluster.connect(call.called, pod=callers[number % len(callers)]) if callers else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ksched.traces.check import amounts, demand, rows, workloads
+from ksched.traces.check import demand, rows, workloads
 from ksched.traces.check.finding import Finding, Severity
 from ksched.traces.trace import Trace
 
@@ -13,11 +13,11 @@ PROBES: tuple[Callable[[Trace], Iterator[Finding]], ...] = (
     demand.in_all,
     demand.of_some_nodes,
     demand.invalid,
-    amounts.missing,
-    amounts.nothing,
-    amounts.units,
-    amounts.time_unit,
-    amounts.too_small,
+    rows.missing,
+    rows.nothing,
+    rows.units,
+    rows.time_unit,
+    rows.too_small,
     rows.inversions,
     rows.zero_durations,
     rows.endless,

@@ -12,12 +12,10 @@ from pydantic import BeforeValidator, ConfigDict, Field
 
 from ksched.common.options import Options
 from ksched.errors import InputError
-from ksched.traces.edit.jobs import chosen, sampled
-from ksched.traces.edit.join import joined
+from ksched.traces.edit.jobs import chosen, joined, sampled
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
-from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
-from ksched.traces.edit.window import window
+from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.schema import Manifest
 from ksched.traces.sources import load_trace
 from ksched.traces.times import last_time

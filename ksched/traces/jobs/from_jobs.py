@@ -12,8 +12,7 @@ from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.clock import Clock
 from ksched.traces.jobs.job_rows import JobRows, job_rows
-from ksched.traces.jobs.node_fit import NodeFit
-from ksched.traces.jobs.node_list import largest_node, node_table, proposed_nodes, read_nodes
+from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.notes import column_notes, contradictions, implausible, node_notes
 from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of

@@ -13,7 +13,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.cells import resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.node_fit import NodeFit
+from ksched.traces.jobs.node_list import NodeFit
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usual_columns import Taken, rival_columns
 from ksched.traces.schema import WARNING

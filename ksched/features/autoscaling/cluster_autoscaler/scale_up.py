@@ -9,9 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from typing import NamedTuple
 
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.samples import Samples, kind_of
-from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.features.autoscaling.trials import Trials
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples, Trials, kind_of
 from ksched.objects import CPU, MEMORY, allocatable_amounts
 from ksched.objects.core.node import Node
 from ksched.tables import PodView

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import zip_longest
@@ -13,14 +14,13 @@ from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Claim, Packing
-from ksched.features.autoscaling.karpenter.protection import (
+from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
     DO_NOT_DISRUPT,
     is_held_by_budget,
     protected_until,
 )
-from ksched.features.autoscaling.samples import Samples
-from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples
 from ksched.objects import CPU, MEMORY
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
@@ -240,3 +240,52 @@ def _within(candidates: Sequence[Candidate], allowed: Mapping[str, int]) -> list
             left[one.pool] -= 1
             chosen.append(one)
     return chosen
+
+
+class Cycles:
+    """Detects consolidations that lead back to the state they started from.
+
+    Evicted pods may return in another order than consolidation expected, so that a node has to be bought again.
+    Upstream retries until differences in timing end this. A deterministic run would repeat the same cycle forever.
+    The commands executed since demand last grew are remembered. ``found``: whether one came up again.
+    """
+
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+        self.found = False
+        self._snapshot = snapshot
+        self._cloud = cloud
+        self._executed: set[Hashable] = set()
+        self._demand: Counter[str] = Counter()
+
+    def executing(self, command: Command) -> None:
+        """Record a command that evicts pods."""
+        if any(_by_owner(self._snapshot.workload_on(name)) for name in command.nodes):
+            self._executed.add(self._situation(command))
+            self._demand = self._present_demand()
+
+    def buying(self) -> None:
+        """Forget the commands if the purchase is for new pods, rather than for those that they evicted."""
+        if self._executed and not self._present_demand() <= self._demand:
+            self._executed.clear()
+
+    def repeats(self, command: Command) -> bool:
+        """Test whether the command was already executed with the same pods on the same kinds of nodes."""
+        repeated = bool(self._executed) and self._situation(command) in self._executed
+        self.found |= repeated
+        return repeated
+
+    def _present_demand(self) -> Counter[str]:
+        snapshot = self._snapshot
+        placed = (pod for name in snapshot.table.index for pod in snapshot.workload_on(name))
+        return _by_owner((*placed, *snapshot.waiting()))
+
+    def _situation(self, command: Command) -> Hashable:
+        nodes: Counter[Hashable] = Counter()
+        for name in self._snapshot.table.index:
+            pods = frozenset(_by_owner(self._snapshot.workload_on(name)).items())
+            nodes[self._cloud.group_of(name) or name, pods, name in command.nodes] += 1
+        return frozenset(nodes.items()), command.replacement
+
+
+def _by_owner(pods: Iterable[PodView]) -> Counter[str]:
+    return Counter(pod.owner or pod.workload for pod in pods if not pod.terminating)

@@ -9,15 +9,12 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import PERIODIC
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation, needs_a_node
-from ksched.features.autoscaling.karpenter.cycles import Cycles
+from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation, Cycles, needs_a_node
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Packing
-from ksched.features.autoscaling.karpenter.protection import is_held_by_budget, protected_until
-from ksched.features.autoscaling.karpenter.termination import Termination
+from ksched.features.autoscaling.karpenter.termination import Termination, is_held_by_budget, protected_until
 from ksched.features.autoscaling.rounds import Rounds
-from ksched.features.autoscaling.samples import Samples
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples, is_ready
 from ksched.sim.kernel import SECOND, Timer
 from ksched.tables import PodView
 

@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
 from ksched.features.autoscaling.options import AutoscalingOptions
-from ksched.features.autoscaling.trials import Trials
+from ksched.features.autoscaling.snapshot import Trials
 from tests.unit.features.autoscaling.scaled import Scaled
 
 GROUPS = {

@@ -6,7 +6,7 @@ import pytest
 
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import SCALE_UP_DELAY
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import CANDIDATE, SAFE_TO_EVICT
-from ksched.features.autoscaling.karpenter.protection import DO_NOT_DISRUPT
+from ksched.features.autoscaling.karpenter.termination import DO_NOT_DISRUPT
 from ksched.objects import ManifestWarning, Node
 from ksched.objects.manifests import parse
 from ksched.sim import SECOND

@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 
 from ksched.cluster.kubelet.execution.behavior import Used
+from ksched.features.usage.feature import Drawing
 from ksched.features.usage.options import Drawn
-from ksched.features.usage.series import Drawing
 from ksched.sim.kernel import HOUR, MINUTE, SECOND
 from ksched.tables import NodeView
 from ksched.testing import Cluster, make_node, make_pod

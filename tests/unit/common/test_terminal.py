@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rich.console import Console
 
-from ksched.cli.wide_table import print_table, same_in_all
+from ksched.common.terminal import print_table, same_in_all
 
 HEADER = ["policy", "cluster", "seed", "cost"]
 ROWS = [["default", "cluster", "1", "16.164"], ["pack", "cluster", "1", "18.906"]]
