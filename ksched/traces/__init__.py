@@ -8,7 +8,7 @@ from ksched.traces.sources import available_traces, load_trace
 from ksched.traces.trace import Trace, write_trace
 
 if TYPE_CHECKING:
-    from ksched.traces.jobs import from_jobs as from_jobs
+    from ksched.traces.jobs.from_jobs import from_jobs as from_jobs
 
 __all__ = ["Trace", "available_traces", "from_jobs", "load_trace", "write_trace"]
 

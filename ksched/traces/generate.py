@@ -342,7 +342,7 @@ def _arrivals(config: GeneratorConfig, pools: tuple[Pool, ...], work: _LogicalPo
     capacity = _capacity(pools)
     targets: dict[str, float] = {r: capacity[r] * x for r, x in config.load.items() if capacity[r]}
     amounts = {r: a for r, a in work.amounts().items() if r in targets and a.any()}
-    _check_reachable(work, amounts, targets)
+    _check_reachable(work, amounts, targets, config.seed)
     early = _at_start(work, amounts, targets)
 
     def submissions(span_s: int) -> Array:
@@ -359,16 +359,15 @@ def _arrivals(config: GeneratorConfig, pools: tuple[Pool, ...], work: _LogicalPo
     return submissions(span), span
 
 
-def _check_reachable(work: _LogicalPods, amounts: dict[str, Array], targets: dict[str, float]) -> None:
+def _check_reachable(work: _LogicalPods, amounts: dict[str, Array], targets: dict[str, float], seed: int) -> None:
     for resource, amount in amounts.items():
         largest = int(amount.argmax())
         if amount[largest] > targets[resource]:
             share = amount[largest] / targets[resource]
             name = work.templates[work.template[largest]].work_class.name
             text = f"one workload of class {name} alone requests {share:.2f} times the target for {resource}"
-            raise InputError(
-                text, where=f"load.{resource}", hint="raise the load, add nodes, or make workloads smaller"
-            )
+            hint = "raise the load, add nodes, or make workloads smaller"
+            raise InputError(f"{text} (in the draw with seed {seed})", where=f"load.{resource}", hint=hint)
 
 
 def _shortest(excess: Callable[[int], float]) -> int:
