@@ -10,10 +10,10 @@ from functools import partial
 from typing import Any, TypeVar, cast
 from weakref import WeakValueDictionary
 
-from ksched.cluster.apiserver.client import Client, Then
+from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.deletion import DeleteOptions
-from ksched.cluster.apiserver.errors import ApiError, conflict, internal
+from ksched.cluster.apiserver.errors import ApiError, Then, conflict, internal
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.apiserver.subresources import Assignment

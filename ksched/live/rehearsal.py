@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 from ksched.cluster.apiserver.cacher import DELETED, MODIFIED, WatchEvent
-from ksched.cluster.apiserver.client import Then
 from ksched.cluster.apiserver.deletion import DeleteOptions
+from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.live.api import RemoteApi

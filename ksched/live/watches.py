@@ -10,8 +10,7 @@ from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver import outages
 from ksched.cluster.apiserver.cacher import DELETED, ERROR, WatchEvent
-from ksched.cluster.apiserver.client import Then
-from ksched.cluster.apiserver.errors import ApiError, gone
+from ksched.cluster.apiserver.errors import ApiError, Then, gone
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.server import ObjectList
 from ksched.cluster.scheduler.api_port import NOT_FINISHED

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
 from ksched.cluster.apiserver.cacher import ADDED, DELETED, MODIFIED, WatchEvent
-from ksched.cluster.apiserver.client import Client, PersistentClient, Then
+from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.kubelet.execution.processes import Processes
 from ksched.objects import KubeObject, Pod

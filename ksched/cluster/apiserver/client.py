@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.apiserver.cacher import Watcher, WatchEvent
 from ksched.cluster.apiserver.deletion import DeleteOptions
-from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.apiserver.outages import Outage, Unreachable
 from ksched.cluster.apiserver.selection import Selection
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
 
 
 K = TypeVar("K", bound=KubeObject)
-Then = Callable[[Any, ApiError | None], object]
-"""Called as ``then(result, error)``; exactly one of the two is None."""
 
 
 class Watch:

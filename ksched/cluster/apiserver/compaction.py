@@ -10,9 +10,6 @@ compaction also comes after a number of writes: ten minutes of a busy cluster ar
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
-
 from ksched.cluster.apiserver.cacher import Cacher
 from ksched.cluster.etcd.ops import Compact
 from ksched.cluster.etcd.server import Etcd
@@ -46,10 +43,6 @@ class Compactor:
             if self._instant:
                 cacher.on_trim = self._limit
 
-    def _await_change(self) -> None:
-        for cacher in self._cachers:
-            cacher.on_change += (self._changed,)
-
     def _changed(self) -> None:
         # While the timer runs, further changes need not be noticed.
         for cacher in self._cachers:
@@ -68,24 +61,24 @@ class Compactor:
         target, current = self._seen, self._etcd.store.revision
         self._seen = current
         if target > max(self._etcd.store.compact_revision, 1):
-            self._etcd.submit(Compact(target), self._done(target))
+            self._compact(target)
         if current > target:
             self._arm()
         else:
-            self._await_change()
+            for cacher in self._cachers:
+                cacher.on_change += (self._changed,)
 
     def _limit(self) -> None:
         """Compact when there are too many revisions."""
         if self._etcd.is_instant:
             store = self._etcd.store
             if store.revision - store.compact_revision >= 2 * _REVISIONS:
-                target = store.revision - _REVISIONS
-                self._etcd.submit(Compact(target), self._done(target))
+                self._compact(store.revision - _REVISIONS)
 
-    def _done(self, target: int) -> Callable[[Any, Exception | None], None]:
-        def done(response: Any, error: Exception | None) -> None:
+    def _compact(self, target: int) -> None:
+        def done(response: object, error: Exception | None) -> None:
             if error is None:
                 for cacher in self._cachers:
                     cacher.expire(target)
 
-        return done
+        self._etcd.submit(Compact(target), done)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from ksched.objects.validation.field_errors import FieldErrors
@@ -50,6 +51,10 @@ class ApiError(Exception):
     @property
     def is_already_exists(self) -> bool:
         return self.code == 409 and self.reason == "AlreadyExists"
+
+
+Then = Callable[[Any, ApiError | None], object]
+"""Called as ``then(result, error)``; exactly one of the two is None."""
 
 
 def object_details(resource: str, name: str | None) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.deletion import DeleteOptions, check_delete_preconditions
-from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.clock import Clock
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.pod import POD, Pod
@@ -18,10 +18,13 @@ from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer
 
-Then = Callable[[Any, ApiError | None], object]
 
 _CAUSE: Final = "DisruptionBudget"
 _VIOLATES: Final = "Cannot evict pod as it would violate the pod's disruption budget."
+_EVICTING: Final = Condition(
+    type=DISRUPTION_TARGET, status="True", reason="EvictionByEvictionAPI", message="Eviction API: evicting"
+)
+_NONE_ALLOWED: Final = Condition(type="DisruptionAllowed", status="False", reason="InsufficientPods", message="")
 _RETRY_AFTER_S: Final = 10
 _MOST_DISRUPTED: Final = 2000
 """So many evictions may wait for the disruption controller to notice them."""
@@ -44,7 +47,7 @@ class Eviction:
     def _found(self, pod: Pod | None, error: ApiError | None) -> None:
         if pod is None:
             self._then(None, error)
-        elif _has_ended(pod):
+        elif pod.status.phase in FINISHED or pod.metadata.deletion_timestamp is not None:
             self._remove(self._options, self._then)
         elif pod.status.phase == PENDING:
             self._remove_unchanged(pod, self.start)
@@ -91,13 +94,7 @@ class Eviction:
 
         def mark(pod: Pod) -> Pod:
             check_delete_preconditions(POD, pod, options)
-            condition = Condition(
-                type=DISRUPTION_TARGET,
-                status="True",
-                reason="EvictionByEvictionAPI",
-                message="Eviction API: evicting",
-            )
-            conditions = set_condition(pod.status.conditions, condition, self._api.clock.timestamp())
+            conditions = set_condition(pod.status.conditions, _EVICTING, self._api.clock.timestamp())
             return pod.replaced(status=pod.status.replaced(conditions=conditions))
 
         def marked(pod: Pod | None, error: ApiError | None) -> None:
@@ -136,21 +133,11 @@ def taking_disruption(pod_name: str, clock: Clock) -> Callable[[PodDisruptionBud
             "disrupted_pods": status.disrupted_pods | {pod_name: now},
         }
         if allowed == 1:
-            changes["conditions"] = _with_none_allowed(budget, now)
+            none_allowed = _NONE_ALLOWED.replaced(observed_generation=status.observed_generation)
+            changes["conditions"] = set_condition(status.conditions, none_allowed, now)
         return budget.replaced(status=status.replaced(**changes))
 
     return take
-
-
-def _with_none_allowed(budget: PodDisruptionBudget, now: str) -> tuple[Condition, ...]:
-    new = Condition(
-        type="DisruptionAllowed",
-        status="False",
-        observed_generation=budget.status.observed_generation,
-        reason="InsufficientPods",
-        message="",
-    )
-    return set_condition(budget.status.conditions, new, now)
 
 
 def _why_none_is_left(budget: PodDisruptionBudget) -> str:
@@ -181,10 +168,6 @@ def _forbidden(budget: PodDisruptionBudget, message: str, why: str) -> ApiError:
     cause = f"The disruption budget {budget.name} does not allow evicting pods currently: {why}"
     error.details = (error.details or {}) | {"causes": [{"reason": _CAUSE, "message": cause}]}
     return error
-
-
-def _has_ended(pod: Pod) -> bool:
-    return pod.status.phase in FINISHED or pod.metadata.deletion_timestamp is not None
 
 
 def _is_ready(pod: Pod) -> bool:

@@ -46,7 +46,7 @@ class Informer(Generic[K]):
         self.on_relist: list[Callable[[], object]] = []
         """Called when it has listed again: what came and went meanwhile is never reported."""
         self._watch: Watch | None = None
-        self._backoff: _Backoff | None = None
+        self._pause = self._failed_at = 0
 
     def add_handler(
         self,
@@ -66,6 +66,10 @@ class Informer(Generic[K]):
             self._on_update.append(on_update)
         if on_delete is not None:
             self._on_delete.append(on_delete)
+
+    def follow(self, changed: Callable[[K], object], deleted: Callable[[K], object] | None = None) -> None:
+        """Like :meth:`add_handler`, with one function for new and updated objects."""
+        self.add_handler(changed, lambda old, new: changed(new), deleted)
 
     def get(self, namespace: str | None, name: str) -> K | None:
         """The object as this informer knows it, or None."""
@@ -92,8 +96,7 @@ class Informer(Generic[K]):
         if self.stopped:
             return
         if error is not None:
-            self._backoff = self._backoff or _Backoff(self._client, self.cls)
-            self._client.api.kernel.call_later(self._backoff.next(), self.start)
+            self._list_later()
             return
         self._watch = self._client.watch(
             self.cls, self._receive, resource_version=result.resource_version, selection=self._selection
@@ -106,6 +109,17 @@ class Informer(Generic[K]):
         self.synced = True
         if self.is_lost:
             self._found(is_lost=False)
+
+    def _list_later(self) -> None:
+        """Retry a failed list after 0.8 s, then twice as long up to 30 s, each stretched at random up to twofold.
+
+        The pause starts over after two quiet minutes (client-go tools/cache, NewReflectorWithOptions).
+        """
+        api = self._client.api
+        is_quiet, self._failed_at = api.kernel.now - self._failed_at > 2 * MINUTE, api.kernel.now
+        self._pause = 800 * MILLISECOND if is_quiet or not self._pause else min(2 * self._pause, 30 * SECOND)
+        jitter = api.streams.generator(f"client/{self._client.user}/backoff/{self.cls.KIND}").random()
+        api.kernel.call_later(int(self._pause * (1 + jitter)), self.start)
 
     def _found(self, *, is_lost: bool) -> None:
         """The connection to the api-server is lost, or the store is up to date after that."""
@@ -153,33 +167,12 @@ class Informer(Generic[K]):
             if old is not None and old.metadata.resource_version == obj.metadata.resource_version:
                 continue
             self.store[key] = obj
-            if old is None:
-                for on_add in self._on_add:
-                    on_add(obj)
-            elif old.metadata.uid != obj.metadata.uid:
-                # Deleted and created again between the end of the watch and this list.
-                for on_delete in self._on_delete:
-                    on_delete(old)
-                for on_add in self._on_add:
-                    on_add(obj)
-            else:
+            if old is not None and old.metadata.uid == obj.metadata.uid:
                 for on_update in self._on_update:
                     on_update(old, obj)
-
-
-class _Backoff:
-    """How long to wait after a list that failed: 0.8 s, then twice as long up to 30 s, each stretched by chance up to
-    twofold; from the beginning after two quiet minutes (client-go tools/cache, NewReflectorWithOptions)."""
-
-    def __init__(self, client: Client, cls: type[KubeObject]) -> None:
-        self._kernel = client.api.kernel
-        self._chance = client.api.streams.generator(f"client/{client.user}/backoff/{cls.KIND}")
-        self._wait = 0
-        self._last = 0
-
-    def next(self) -> int:
-        """Nanoseconds to wait after one more failure."""
-        quiet = self._kernel.now - self._last > 2 * MINUTE
-        self._last = self._kernel.now
-        self._wait = 800 * MILLISECOND if quiet or not self._wait else min(2 * self._wait, 30 * SECOND)
-        return int(self._wait * (1 + self._chance.random()))
+                continue
+            if old is not None:  # deleted and created again between the end of the watch and this list
+                for on_delete in self._on_delete:
+                    on_delete(old)
+            for on_add in self._on_add:
+                on_add(obj)

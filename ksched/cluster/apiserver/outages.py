@@ -5,7 +5,8 @@ What was on its way is lost, new requests fail, watches break off; what a client
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -76,7 +77,7 @@ class Outages:
         if client.user in self._delays:
             client.set_delay(self._delays[client.user])
         if self._is_down or client.user in self._cut:
-            self._apply(client)
+            self._apply([client])
 
     def leave(self, client: Client) -> None:
         """The machine or process that the client was part of is gone."""
@@ -89,22 +90,22 @@ class Outages:
     def stop_server(self) -> None:
         """The api-server's process ends: every connection is refused."""
         self._is_down = True
-        self._apply_all(list(self._clients))
+        self._apply(chain(*self._clients.values()))
 
     def start_server(self) -> None:
         """The api-server serves again."""
         self._is_down = False
-        self._apply_all(list(self._clients))
+        self._apply(chain(*self._clients.values()))
 
     def cut(self, user: str) -> None:
         """Nothing gets through between the clients of a user and the api-server."""
         self._cut.add(user)
-        self._apply_all([user])
+        self._apply(self._clients.get(user, ()))
 
     def mend(self, user: str) -> None:
         """The network of a user is whole again."""
         self._cut.discard(user)
-        self._apply_all([user])
+        self._apply(self._clients.get(user, ()))
 
     def delay(self, user: str, delay: Delay | None) -> None:
         """Everything between the clients of a user and the api-server takes so long each way; None: as configured."""
@@ -119,15 +120,7 @@ class Outages:
         """All users whose names begin so."""
         return [user for user in self._clients if user.startswith(prefix)]
 
-    def _apply_all(self, users: list[str]) -> None:
-        for user in users:
-            for client in self._clients.get(user, ()):
-                self._apply(client)
-
-    def _apply(self, client: Client) -> None:
-        if self._is_down:
-            client.set_outage(Outage(self._kernel, 0))
-        elif client.user in self._cut:
-            client.set_outage(Outage(self._kernel, _DIAL_TIMEOUT))
-        else:
-            client.set_outage(None)
+    def _apply(self, clients: Iterable[Client]) -> None:
+        for client in clients:
+            is_lost = self._is_down or client.user in self._cut
+            client.set_outage(Outage(self._kernel, 0 if self._is_down else _DIAL_TIMEOUT) if is_lost else None)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import cache, lru_cache
 
 from ksched.objects.core.pod import PodSpec, PodStatus
-from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.wellknown import PENDING
 
@@ -14,10 +13,7 @@ _QOS_RESOURCES = ("cpu", "memory")
 
 def initial_status(spec: PodSpec) -> PodStatus:
     """A new pod is Pending, with its QoS class and, if it is gated, the condition that says so."""
-    status = _INITIAL_STATUS.get(spec)
-    if status is None:
-        status = _INITIAL_STATUS.put(spec, _pending(qos_class(spec), bool(spec.scheduling_gates)))
-    return status
+    return _pending(qos_class(spec), bool(spec.scheduling_gates))
 
 
 @cache
@@ -27,17 +23,12 @@ def _pending(qos: str, gated: bool) -> PodStatus:
     return status.replaced(conditions=(_GATED,)) if gated else status
 
 
-def gated_since(status: PodStatus, now: str) -> PodStatus:
-    """The initial status of a gated pod that is made now: one object for all alike."""
-    return _gated_since(status.qos_class, now)
-
-
 @lru_cache(64)
-def _gated_since(qos: str, now: str) -> PodStatus:
+def gated_since(qos: str, now: str) -> PodStatus:
+    """The initial status of a gated pod that is made now: one object for all alike."""
     return _pending(qos, True).replaced(conditions=(_GATED.replaced(last_transition_time=now),))
 
 
-_INITIAL_STATUS: IdentityCache[PodSpec, PodStatus] = IdentityCache()
 _GATED = Condition(
     type="PodScheduled",
     status="False",

@@ -27,7 +27,7 @@ from ksched.cluster.apiserver.deletion import (
     ready_to_remove,
 )
 from ksched.cluster.apiserver.dry_run import DryRun
-from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.apiserver.eviction import Eviction
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.names import Names
@@ -51,7 +51,6 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 
-Then = Callable[[Any, ApiError | None], object]
 Change = Callable[[Any], Any]
 """Makes the new object of the current one; returning it unchanged writes nothing. May raise ApiError."""
 
@@ -188,7 +187,8 @@ class ApiServer:
 
     def list_at(self, cls: type[KubeObject], selection: Selection, revision: int, then: Then) -> None:
         """An ObjectList as of ``revision`` (0: now); 410 when that is compacted."""
-        prefix = self._prefix(cls, selection)
+        resource = self._resources[cls]
+        prefix = resource.prefix if selection.namespace is None else resource.key(selection.namespace, "")
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
             if response is None:
@@ -198,13 +198,6 @@ class ApiServer:
             then(ObjectList(found, str(revision or response.revision)), None)
 
         self.etcd.submit(Range(prefix, prefix_end(prefix), revision=revision), answer)
-
-    def _prefix(self, cls: type[KubeObject], selection: Selection) -> bytes:
-        """How the keys of all objects begin that may be selected."""
-        resource = self._resources[cls]
-        if selection.namespace is None or not resource.namespaced:
-            return resource.prefix
-        return resource.prefix + selection.namespace.encode() + b"/"
 
     def page_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
         """The whole list from the watch cache, as one page."""
@@ -569,6 +562,5 @@ class _Update(NamedTuple):
 
 
 def _storage_error(error: EtcdError | None) -> ApiError:
-    if error is None:
-        return ApiError(500, "InternalError", "no answer")
+    assert error is not None
     return ApiError(500, "InternalError", error.message)

@@ -43,12 +43,9 @@ class KubeProxies:
         self._last_sync: int | None = None
         """When the last sync that a change asked for was done."""
         self._nodes = client.informer(Node)
-        self._services = client.informer(
-            Service, on_add=self._service, on_update=lambda old, new: self._service(new), on_delete=self._service
-        )
-        client.informer(
-            EndpointSlice, on_add=self._slice, on_update=lambda old, new: self._slice(new), on_delete=self._slice_gone
-        )
+        self._services = client.informer(Service)
+        self._services.follow(self._service, self._service)
+        client.informer(EndpointSlice).follow(self._slice, self._slice_gone)
 
     def zone(self, node: str) -> str:
         """The zone a node says it is in; "" for none."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from ksched.cluster.apiserver.client import Client, Then
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.cluster import ClusterConfig
 from ksched.framework import Framework
 from ksched.framework.kubernetes.version import kubernetes_version

@@ -129,7 +129,7 @@ class Admission:
             if annotations:
                 metadata = metadata.replaced(annotations={**metadata.annotations, **annotations})
             if status.conditions:
-                status = gated_since(status, self._around.clock.timestamp())
+                status = gated_since(status.qos_class, self._around.clock.timestamp())
             if keys:
                 spec = self._with_own_labels(obj.replaced(metadata=metadata, spec=spec), keys)
             return obj.replaced(metadata=metadata, spec=spec, status=status)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from operator import gt, lt
 from typing import TYPE_CHECKING, Any, Final
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
 from ksched.cluster.apiserver.admission.pod_resources import pod_limits, pod_requests
-from ksched.objects.core.pod import Container, Pod, ResourceRequirements
+from ksched.objects.core.pod import Container, Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.quantity import Quantity
 
@@ -88,58 +89,35 @@ def _broken(obj: Pod | PersistentVolumeClaim, limit_range: LimitRange) -> Iterat
     for item in limit_range.spec.limits:
         if isinstance(obj, PersistentVolumeClaim):
             if item.type == "PersistentVolumeClaim":
-                yield from _broken_by_claim(item, obj.spec.resources.requests if obj.spec.resources else {})
+                yield from _broken_by(item, obj.spec.resources.requests if obj.spec.resources else {}, None)
         elif item.type == _CONTAINER:
             for container in (*obj.spec.containers, *obj.spec.init_containers):
-                yield from _broken_by(item, container.resources)
+                yield from _broken_by(item, container.resources.requests, container.resources.limits)
         elif item.type == "Pod":
-            yield from _broken_by(
-                item, ResourceRequirements(requests=pod_requests(obj.spec), limits=pod_limits(obj.spec))
-            )
+            yield from _broken_by(item, pod_requests(obj.spec), pod_limits(obj.spec))
 
 
-def _broken_by(item: LimitRangeItem, resources: ResourceRequirements) -> Iterator[str]:
-    requests, limits = resources.requests, resources.limits
-    for name, bound in item.min.items():
-        rule = f"minimum {name} usage per {item.type} is {bound.canonical()}"
-        yield from _below(rule, bound, requests.get(name), limits.get(name))
-    for name, bound in item.max.items():
-        rule = f"maximum {name} usage per {item.type} is {bound.canonical()}"
-        yield from _above(rule, bound, requests.get(name), limits.get(name))
-    for name, bound in item.max_limit_request_ratio.items():
-        rule = f"{name} max limit to request ratio per {item.type} is {bound.canonical()}"
-        yield from _apart(rule, bound, requests.get(name), limits.get(name))
-
-
-def _broken_by_claim(item: LimitRangeItem, requests: Amounts) -> Iterator[str]:
-    """A claim has requests only."""
-    for name, bound in item.min.items():
-        rule = f"minimum {name} usage per {item.type} is {bound.canonical()}"
-        yield from _below(rule, bound, requests.get(name), None)
-    for name, bound in item.max.items():
-        rule, request = f"maximum {name} usage per {item.type} is {bound.canonical()}", requests.get(name)
-        if request is None:
-            yield f"{rule}.  No request is specified"
-        elif request > bound:
-            yield f"{rule}, but request is {request.canonical()}"
-
-
-def _below(rule: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Iterator[str]:
-    if request is None:
-        yield f"{rule}.  No request is specified"
-    elif request < bound:
-        yield f"{rule}, but request is {request.canonical()}"
-    elif limit is not None and limit < bound:
-        yield f"{rule}, but limit is {limit.canonical()}"
-
-
-def _above(rule: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Iterator[str]:
-    if limit is None:
-        yield f"{rule}.  No limit is specified"
-    elif limit > bound:
-        yield f"{rule}, but limit is {limit.canonical()}"
-    elif request is not None and request > bound:
-        yield f"{rule}, but request is {request.canonical()}"
+def _broken_by(item: LimitRangeItem, requests: Amounts, limits: Amounts | None) -> Iterator[str]:
+    """A minimum requires a request and a maximum a limit. A claim has no ``limits``, and needs a request for both."""
+    request = [("request", requests)]
+    limit = [] if limits is None else [("limit", limits)]
+    for word, bounds, breaks, sides in (
+        ("minimum", item.min, lt, request + limit),
+        ("maximum", item.max, gt, limit + request),
+    ):
+        required, given = sides[0]
+        for name, bound in bounds.items():
+            rule = f"{word} {name} usage per {item.type} is {bound.canonical()}"
+            stated = [(side, amounts[name]) for side, amounts in sides if name in amounts]
+            beyond = [f"{side} is {amount.canonical()}" for side, amount in stated if breaks(amount, bound)]
+            if name not in given:
+                yield f"{rule}.  No {required} is specified"
+            elif beyond:
+                yield f"{rule}, but {beyond[0]}"
+    if limits is not None:
+        for name, bound in item.max_limit_request_ratio.items():
+            rule = f"{name} max limit to request ratio per {item.type} is {bound.canonical()}"
+            yield from _apart(rule, bound, requests.get(name), limits.get(name))
 
 
 def _apart(rule: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Iterator[str]:

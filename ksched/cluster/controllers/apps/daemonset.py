@@ -43,7 +43,7 @@ class DaemonSetController(Controller):
         self._pods = Owned(context, Pod, DaemonSet, self.queue.add, self._written)
         self._revisions = Revisions(context, DaemonSet, self.queue.add)
         self._failures = Backoff(context.kernel, SECOND, 15 * MINUTE)
-        self._sets.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._set_deleted)
+        self._sets.follow(self._enqueue, self._set_deleted)
         self._nodes.add_handler(self._node_changed, self._node_updated)
 
     # -- events -----------------------------------------------------------------------------------------------

@@ -65,7 +65,7 @@ class DeploymentController(Controller):
         self._replica_sets = context.informer(ReplicaSet)
         self._sets = Owned(context, ReplicaSet, Deployment, self.queue.add)
         self._pods = context.dependents(Pod)
-        self._deployments.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._enqueue)
+        self._deployments.follow(self._enqueue, self._enqueue)
         context.informer(Pod).add_handler(on_delete=self._pod_deleted)
 
     # -- events -----------------------------------------------------------------------------------------------

@@ -74,7 +74,7 @@ class HorizontalPodAutoscalerController(Controller):
         self._histories: dict[Key, History] = {}
         self._selectors: dict[Key, LabelSelectorMatcher] = {}
         """The selector of each autoscaler's target at its last sync."""
-        self._autoscalers.add_handler(self._changed, lambda old, new: self._changed(new), self._deleted)
+        self._autoscalers.follow(self._changed, self._deleted)
 
     def _deleted(self, autoscaler: HorizontalPodAutoscaler) -> None:
         self._histories.pop(_key(autoscaler), None)

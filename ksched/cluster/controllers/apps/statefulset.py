@@ -71,7 +71,7 @@ class StatefulSetController(Controller):
         self._revisions = Revisions(context, StatefulSet)
         self._written = Written(context, (Pod, PersistentVolumeClaim, StatefulSet))
         self._claims = Claims(context, self._written)
-        self._sets.add_handler(self._enqueue, lambda old, new: self._enqueue(new), self._enqueue)
+        self._sets.follow(self._enqueue, self._enqueue)
 
     # -- sync -------------------------------------------------------------------------------------------------
 

@@ -92,7 +92,7 @@ class Written:
         self._informers = {cls.KIND: context.informer(cls) for cls in kinds}
         self._written: dict[str, dict[str, int]] = {}
         for cls in kinds:
-            context.informer(cls).add_handler(self._show, lambda old, new: self._show(new), self._show)
+            context.informer(cls).follow(self._show, self._show)
 
     def _show(self, obj: KubeObject) -> None:
         # List results are not ordered by revision.

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Hashable, Sequence
 from typing import Any
 
-from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.priorities import RECONCILE
 from ksched.sim.kernel import SECOND, Kernel, Timer
@@ -22,7 +22,6 @@ from ksched.sim.kernel import SECOND, Kernel, Timer
 #
 #     created, error = yield call(client.create, pod)
 Answer = tuple[Any, ApiError | None]
-Then = Callable[[Any, ApiError | None], object]
 Call = Callable[[Then], object]
 Steps = Generator[Call | Sequence[Call], Any, None]
 

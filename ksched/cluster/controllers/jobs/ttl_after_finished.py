@@ -15,7 +15,7 @@ class TTLAfterFinishedController(Controller):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._jobs = context.informer(Job)
-        self._jobs.add_handler(self._enqueue, lambda old, new: self._enqueue(new))
+        self._jobs.follow(self._enqueue)
 
     def _enqueue(self, job: Job) -> None:
         if self._expires(job) is not None and job.metadata.deletion_timestamp is None:

@@ -53,7 +53,7 @@ class NamespaceController:
         self._clock = context.clock
         config = context.config.model_copy(update={"max_delay": MINUTE})
         self.queue = WorkQueue(context.kernel, self.sync, config, workers=10)
-        context.informer(Namespace).add_handler(self._changed, lambda old, new: self._changed(new))
+        context.informer(Namespace).follow(self._changed)
 
     def _changed(self, namespace: Namespace) -> None:
         if namespace.metadata.deletion_timestamp is not None:
@@ -166,7 +166,7 @@ class ServiceAccountController(Controller):
         self._namespaces = context.informer(Namespace)
         self._accounts = context.informer(ServiceAccount)
         self._maps = context.informer(ConfigMap)
-        self._namespaces.add_handler(self._changed, lambda old, new: self._changed(new))
+        self._namespaces.follow(self._changed)
         self._accounts.add_handler(on_delete=self._gone)
         self._maps.add_handler(on_delete=self._gone)
 

@@ -153,10 +153,8 @@ class NodeLifecycleController:
         self.changed_nodes = WorkQueue(context.kernel, self.sync_node, context.config)
         self.monitor_queue = WorkQueue(context.kernel, self.monitor, context.config, workers=1)
         self.evictions = WorkQueue(context.kernel, self.evict_from, context.config, workers=1)
-        self._nodes.add_handler(self._node_changed, lambda old, new: self._node_changed(new), self._node_gone)
-        context.informer(Lease).add_handler(
-            self._lease_renewed, lambda old, new: self._lease_renewed(new), self._lease_gone
-        )
+        self._nodes.follow(self._node_changed, self._node_gone)
+        context.informer(Lease).follow(self._lease_renewed, self._lease_gone)
 
     # -- events -----------------------------------------------------------------------------------------------
 

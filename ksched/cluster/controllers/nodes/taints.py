@@ -119,9 +119,7 @@ class TaintEvictionController(Controller):
         self._evictions: dict[Key, _Eviction] = {}
         self._watches_pods = False
         self.nodes = WorkQueue(context.kernel, self.sync_node, context.config)
-        context.informer(Node).add_handler(
-            self._node_changed, lambda old, new: self._node_changed(new), self._node_gone
-        )
+        context.informer(Node).follow(self._node_changed, self._node_gone)
 
     # -- events -----------------------------------------------------------------------------------------------
 

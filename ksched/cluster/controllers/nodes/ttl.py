@@ -18,7 +18,7 @@ class TTLController(Controller):
         super().__init__(context)
         self._nodes = context.informer(Node)
         self._step = 0
-        self._nodes.add_handler(self._changed, lambda old, new: self._changed(new))
+        self._nodes.follow(self._changed)
 
     def _changed(self, node: Node) -> None:
         if self._context.manages(node) and node.metadata.annotations.get(ANNOTATION) != self._seconds():

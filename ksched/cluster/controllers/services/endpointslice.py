@@ -70,7 +70,7 @@ class EndpointSliceController(Controller):
         self._hints = TopologyHints(context)
         self._offers: dict[Key, dict[str, dict[str, _Offer]]] = {}
         """By service and address family, what its pods offered at the last sync, by uid."""
-        self._nodes.add_handler(self._node_changed, lambda old, new: self._node_changed(new), self._node_changed)
+        self._nodes.follow(self._node_changed, self._node_changed)
 
     def _node_changed(self, node: Node) -> None:
         for key in self._hints.node_changed():

@@ -31,7 +31,7 @@ class EndpointSliceMirroringController(Controller):
         self._endpoints = context.informer(Endpoints)
         self._slices = OwnedSlices(context, CONTROLLER, self.queue.add)
         for informer in (self._services, self._endpoints):
-            informer.add_handler(self._changed, lambda old, new: self._changed(new), self._changed)
+            informer.follow(self._changed, self._changed)
 
     def _changed(self, obj: KubeObject) -> None:
         self.queue.add((obj.namespace, obj.name))

@@ -30,9 +30,7 @@ class ServicePods:
         self._pods = SelectedPods(context, self._pod_changed)
         self._seen: dict[Key, dict[str, str]] = {}
         """By service, when each of its pods last became ready or unready, as of the last sync."""
-        self.services.add_handler(
-            self._service_changed, lambda old, new: self._service_changed(new), self._service_gone
-        )
+        self.services.follow(self._service_changed, self._service_gone)
 
     def _service_changed(self, service: Service) -> None:
         selector = service.spec.selector
@@ -147,7 +145,7 @@ class OwnedSlices:
         self._slices: dict[Key, dict[str, EndpointSlice]] = {}
         self._written: dict[str, int] = {}
         """By uid, the revision of the last write that the informer may not show yet."""
-        context.informer(EndpointSlice).add_handler(self._seen, lambda old, new: self._seen(new), self._gone)
+        context.informer(EndpointSlice).follow(self._seen, self._gone)
 
     def _key(self, found: EndpointSlice) -> Key | None:
         labels = found.metadata.labels

@@ -27,7 +27,7 @@ class VolumeProtectionController(Controller):
         self._claims = context.informer(PersistentVolumeClaim)
         self._volumes = context.informer(PersistentVolume)
         for informer in (self._claims, self._volumes):
-            informer.add_handler(self._changed, lambda old, new: self._changed(new))
+            informer.follow(self._changed)
         self._pods.add_handler(on_update=self._pod_updated, on_delete=self._pod_left)
 
     def _changed(self, obj: KubeObject) -> None:

@@ -120,8 +120,8 @@ class PersistentVolumeController(Controller):
         self._provisioning: dict[str, int] = {}
         """Provisioning completion time (ns) by claim uid."""
         self._is_requeued = False
-        self._claims.add_handler(self._claim_changed, lambda old, new: self._claim_changed(new), self._claim_deleted)
-        self._volumes.add_handler(self._volume_changed, lambda old, new: self._volume_changed(new), self._volume_gone)
+        self._claims.follow(self._claim_changed, self._claim_deleted)
+        self._volumes.follow(self._volume_changed, self._volume_gone)
         self._classes.add_handler(lambda new: self._enqueue_pending())
 
     # -- events -----------------------------------------------------------------------------------------------
