@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from ksched.cluster.apiserver.admission.defaults import with_default_class
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
@@ -25,7 +26,6 @@ from ksched.objects.core.storage import (
 )
 from ksched.objects.core.volume_claims import (
     AVAILABLE,
-    BETA_CLASS,
     BETA_STORAGE_PROVISIONER,
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
@@ -110,7 +110,6 @@ class PersistentVolumeController(Controller):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._is_full_control_plane = context.is_full_control_plane
         self._delay = context.config.provisioning
         self._volumes = context.informer(PersistentVolume)
         self._claims = context.informer(PersistentVolumeClaim)
@@ -153,7 +152,7 @@ class PersistentVolumeController(Controller):
 
     def _requeue(self) -> None:
         """Resync pending claims, each of which records an event."""
-        if self._is_full_control_plane and not self._is_requeued:
+        if self._context.is_full_control_plane and not self._is_requeued:
             self._is_requeued = True
             now = self._kernel.now
             self._kernel.call_background(now + RESYNC - now % RESYNC, self._enqueue_pending, priority=PERIODIC)
@@ -188,7 +187,8 @@ class PersistentVolumeController(Controller):
             if found is not None:
                 yield from self._bind(found, claim)
                 return
-            if (yield from self._take_default_class(claim)):
+            if (classed := with_default_class(claim, self._classes.store.values())) is not claim:
+                yield from checked(self._client.update, classed)  # the default class was created after the claim
                 return
             if self._waits(claim):
                 self._record(claim, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
@@ -233,17 +233,6 @@ class PersistentVolumeController(Controller):
         """Return whether the claim waits for the scheduler to select a node."""
         return self._class_waits(claim) and SELECTED_NODE not in claim.metadata.annotations
 
-    def _take_default_class(self, claim: PersistentVolumeClaim) -> Any:
-        """Assign the default class retroactively; return whether the claim changed."""
-        if claim.spec.storage_class_name is not None or BETA_CLASS in claim.metadata.annotations:
-            return False
-        marked = [found for found in self._classes.store.values() if _is_default(found)]
-        if not marked:
-            return False
-        newest = max(marked, key=lambda found: (found.metadata.creation_timestamp or "", found.name))
-        yield from self._update(claim.replaced(spec=claim.spec.replaced(storage_class_name=newest.name)))
-        return True
-
     def _provision(self, claim: PersistentVolumeClaim) -> Any:
         """Make a volume for the claim; the event of its creation leads to the binding."""
         name, found = class_of(claim), self._class_of(claim)
@@ -256,7 +245,7 @@ class PersistentVolumeController(Controller):
             message = f'storageclass.storage.k8s.io "{name}" not found' if found is None else no_plugin
             self._record(claim, "ProvisioningFailed", message, WARNING)
             return
-        if self._is_full_control_plane:
+        if self._context.is_full_control_plane:
             claim = yield from self._request_provisioning(found.provisioner or "", claim)
         now = self._kernel.now
         left = self._provisioning.setdefault(claim.metadata.uid or "", now + self._delay) - now
@@ -275,7 +264,7 @@ class PersistentVolumeController(Controller):
         if claim.metadata.annotations.get(STORAGE_PROVISIONER) != provisioner:
             asked = dict.fromkeys((BETA_STORAGE_PROVISIONER, STORAGE_PROVISIONER), provisioner)
             metadata = claim.metadata.replaced(annotations={**claim.metadata.annotations, **asked})
-            claim = yield from self._update(claim.replaced(metadata=metadata))
+            claim = yield from checked(self._client.update, claim.replaced(metadata=metadata))
         self._record(claim, "ExternalProvisioning", _ASKED.format(provisioner))
         return claim
 
@@ -305,7 +294,7 @@ class PersistentVolumeController(Controller):
         """Bind the volume, then the claim. Completed steps are skipped, so retries are safe."""
         for_claim = bound_to(volume, claim)
         if for_claim is not volume:
-            for_claim = yield from self._update(for_claim)
+            for_claim = yield from checked(self._client.update, for_claim)
         yield from self._set_volume_phase(for_claim, BOUND)
         annotations = dict(claim.metadata.annotations) | {BIND_COMPLETED: "yes"}
         if not claim.spec.volume_name:
@@ -313,7 +302,7 @@ class PersistentVolumeController(Controller):
         if annotations != claim.metadata.annotations:
             metadata = claim.metadata.replaced(annotations=annotations)
             spec = claim.spec.replaced(volume_name=volume.name)
-            claim = yield from self._update(claim.replaced(metadata=metadata, spec=spec))
+            claim = yield from checked(self._client.update, claim.replaced(metadata=metadata, spec=spec))
         yield from self._set_claim_phase(claim, BOUND, for_claim)
         self._provisioning.pop(claim.metadata.uid or "", None)
 
@@ -322,7 +311,8 @@ class PersistentVolumeController(Controller):
         if volume.status.phase == phase:
             return volume
         changes = {"phase": phase} if message is None else {"phase": phase, "message": message}
-        return (yield from self._update(volume.replaced(status=volume.status.replaced(**changes)), status=True))
+        status = volume.status.replaced(**changes)
+        return (yield from checked(self._client.update_status, volume.replaced(status=status)))
 
     def _set_claim_phase(self, claim: PersistentVolumeClaim, phase: str, volume: PersistentVolume | None = None) -> Any:
         if claim.status.phase == phase:
@@ -330,16 +320,7 @@ class PersistentVolumeController(Controller):
         changes: dict[str, Any] = {"phase": phase}
         if volume is not None:
             changes |= {"access_modes": volume.spec.access_modes, "capacity": volume.spec.capacity}
-        yield from self._update(claim.replaced(status=claim.status.replaced(**changes)), status=True)
-
-    def _update(self, obj: Any, *, status: bool = False) -> Any:
-        """Write ``obj``; a conflict ends the sync, and the queue retries it."""
-        write = self._client.update_status if status else self._client.update
-        return (yield from checked(write, obj))
-
-
-def _is_default(storage_class: StorageClass) -> bool:
-    return storage_class.metadata.annotations.get("storageclass.kubernetes.io/is-default-class") == "true"
+        yield from checked(self._client.update_status, claim.replaced(status=claim.status.replaced(**changes)))
 
 
 def _why_not_deleted(volume: PersistentVolume) -> str | None:

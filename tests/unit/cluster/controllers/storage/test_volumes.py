@@ -279,3 +279,15 @@ def test_the_same_world_twice_writes_the_same_history() -> None:
         return world.until(60).history.digest()
 
     assert digest() == digest()
+
+
+@pytest.mark.parametrize("prefix", ["storageclass", "storageclass.beta"])
+def test_a_claim_gets_the_same_default_class_before_and_after_the_class_exists(prefix: str) -> None:
+    annotations = {f"{prefix}.kubernetes.io/is-default-class": "true"}
+    world = World(make_claim("before"))
+    world.create(
+        *(WAITS.replaced(metadata=WAITS.metadata.replaced(name=name, annotations=annotations)) for name in "ab")
+    )
+    world.until(1).create(make_claim("after"))
+    claims = [world.until(2).get(PersistentVolumeClaim, name) for name in ("before", "after")]
+    assert [claim.spec.storage_class_name for claim in claims] == ["a", "a"]
