@@ -75,6 +75,11 @@ class Informer(Generic[K]):
         """The object as this informer knows it, or None."""
         return self.store.get((namespace or "", name))
 
+    def find(self, key: str) -> K | None:
+        """The object with the key ``namespace/name``, or None."""
+        namespace, _, name = key.partition("/")
+        return self.store.get((namespace, name))
+
     def list(self) -> list[K]:
         """All objects, in the order they became known."""
         return list(self.store.values())

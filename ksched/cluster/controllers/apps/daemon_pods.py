@@ -203,11 +203,8 @@ def limits(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
     """Return (maxSurge, maxUnavailable); the latter is 1 if both would be 0."""
     strategy = daemon_set.spec.update_strategy
     rolling = strategy.rolling_update if strategy is not None and strategy.type == "RollingUpdate" else None
-    if rolling is None:
-        surge = unavailable = 0
-    else:
-        surge = resolve(rolling.max_surge, desired, up=True, default=0)
-        unavailable = resolve(rolling.max_unavailable, desired, up=True, default=0)
+    surge = resolve(rolling.max_surge if rolling else None, desired, up=True, default=0)
+    unavailable = resolve(rolling.max_unavailable if rolling else None, desired, up=True, default=0)
     return surge, unavailable or int(desired > 0 and not surge)
 
 

@@ -20,8 +20,8 @@ from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Owned, Written
 from ksched.cluster.controllers.common.pods import available_in, is_finished, ready_since
 from ksched.cluster.controllers.common.status import same_status
-from ksched.cluster.controllers.common.workqueue import Backoff, Steps, call
-from ksched.objects.apis.apps import ControllerRevision, DaemonSet, DaemonSetStatus
+from ksched.cluster.controllers.common.workqueue import Backoff, Steps, call, checked
+from ksched.objects.apis.apps import ControllerRevision, DaemonSet
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import LabelSelector
@@ -49,7 +49,7 @@ class DaemonSetController(Controller):
     # -- events -----------------------------------------------------------------------------------------------
 
     def _set_deleted(self, daemon_set: DaemonSet) -> None:
-        self._pods.forget(daemon_set.key)
+        self._pods.expectations.forget(daemon_set.key)
         self.queue.add(daemon_set.key)
 
     def _node_updated(self, old: Node, new: Node) -> None:
@@ -72,21 +72,20 @@ class DaemonSetController(Controller):
         """Reconcile a DaemonSet's pods and status."""
         if not self._written.is_shown(key):
             raise modified("daemonsets.apps", key)
-        namespace, _, name = key.partition("/")
-        daemon_set = self._sets.get(namespace, name)
+        daemon_set = self._sets.find(key)
         if daemon_set is None:
-            self._pods.forget(key)
+            self._pods.expectations.forget(key)
             self._written.forget(key)
             return
         if daemon_set.spec.selector == LabelSelector() or daemon_set.metadata.deletion_timestamp is not None:
             return
         current, old = yield from self._history(daemon_set)
         digest = current.metadata.labels[REVISION_LABEL]
-        may_act, failure = self._pods.settled(key), None
+        may_act, failure = self._pods.expectations.satisfied(key), None
         if may_act:
             try:
                 yield from self._manage(daemon_set, digest)
-                if self._pods.settled(key):
+                if self._pods.expectations.satisfied(key):
                     yield from self._roll(daemon_set, digest)
                 yield from self._clean_up(daemon_set, old)
             except ApiError as error:
@@ -212,9 +211,7 @@ class DaemonSetController(Controller):
             return created
         if not error.is_already_exists:
             raise error
-        existing, missing = yield call(self._client.get, ControllerRevision, daemon_set.namespace, name)
-        if missing is not None:
-            raise missing
+        existing = yield from checked(self._client.get, ControllerRevision, daemon_set.namespace, name)
         if existing.data == data_of(daemon_set.spec.template):
             return existing
         # Another template has the same hash: counting the collision changes the hash of the next try.
@@ -248,18 +245,12 @@ class DaemonSetController(Controller):
             return
         if has_acted:
             counts["observed_generation"] = daemon_set.metadata.generation or 0
-        current = daemon_set
-        for attempt in range(2):
-            if attempt:
-                current, missing = yield call(self._client.get, DaemonSet, daemon_set.namespace, daemon_set.name)
-                if missing is not None:
-                    raise missing
-            status: DaemonSetStatus = current.status.replaced(**counts)
-            written, error = yield call(self._client.update_status, current.replaced(status=status))
-            if error is None:
-                self._written.note(daemon_set.key, written)
-                return
-        raise error
+        written, error = yield call(self._client.update_status, daemon_set.replaced(status=known.replaced(**counts)))
+        if error is not None:
+            stored = yield from checked(self._client.get, DaemonSet, daemon_set.namespace, daemon_set.name)
+            status = stored.status.replaced(**counts)
+            written = yield from checked(self._client.update_status, stored.replaced(status=status))
+        self._written.note(daemon_set.key, written)
 
     def _counts(self, daemon_set: DaemonSet, digest: str, by_node: dict[str, list[Pod]]) -> dict[str, int]:
         """Return the status' counters; of several pods on a node the oldest counts."""

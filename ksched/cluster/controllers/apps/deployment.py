@@ -84,8 +84,7 @@ class DeploymentController(Controller):
 
     def sync(self, key: str) -> Steps:
         """Take one Deployment's rollout a step further."""
-        namespace, _, name = key.partition("/")
-        deployment = self._deployments.get(namespace, name)
+        deployment = self._deployments.find(key)
         if deployment is None or deployment.spec.selector in (None, LabelSelector()):
             return
         sync = _Sync(deployment)

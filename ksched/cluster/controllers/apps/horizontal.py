@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ksched.cluster.apiserver.registry import Resource
+from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.controllers.apps.scaling import History, Tolerance, UsageSource, replicas_for, usage_of
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
@@ -34,7 +34,6 @@ _CPU_INITIALIZATION = 5 * MINUTE
 _INITIAL_READINESS = 30 * SECOND
 """A pod whose readiness last changed before this age has never been ready."""
 _MILLI = 10**6
-Key = tuple[str, str]
 
 
 class Proposal(NamedTuple):
@@ -63,7 +62,7 @@ class NoMetricError(Exception):
 
 
 class HorizontalPodAutoscalerController(Controller):
-    """Keys are (namespace, name) of autoscalers."""
+    """Keys are ``namespace/name`` of autoscalers."""
 
     COMPONENT = "horizontal-pod-autoscaler"
 
@@ -71,21 +70,21 @@ class HorizontalPodAutoscalerController(Controller):
         super().__init__(context)
         self._usage = usage
         self._autoscalers = context.informer(HorizontalPodAutoscaler)
-        self._histories: dict[Key, History] = {}
-        self._selectors: dict[Key, LabelSelectorMatcher] = {}
+        self._histories: dict[str, History] = {}
+        self._selectors: dict[str, LabelSelectorMatcher] = {}
         """The selector of each autoscaler's target at its last sync."""
         self._autoscalers.follow(self._changed, self._deleted)
 
     def _deleted(self, autoscaler: HorizontalPodAutoscaler) -> None:
-        self._histories.pop(_key(autoscaler), None)
-        self._selectors.pop(_key(autoscaler), None)
+        self._histories.pop(autoscaler.key, None)
+        self._selectors.pop(autoscaler.key, None)
 
     def _changed(self, autoscaler: HorizontalPodAutoscaler) -> None:
-        self.queue.add_after(_key(autoscaler), PERIOD)
+        self.queue.add_after(autoscaler.key, PERIOD)
 
-    def sync(self, key: Key) -> Steps:
+    def sync(self, key: str) -> Steps:
         """Scale the workload if needed and update the status."""
-        autoscaler = self._autoscalers.get(*key)
+        autoscaler = self._autoscalers.find(key)
         if autoscaler is None:
             return
         status, is_settled = yield from self._scale(autoscaler)
@@ -130,7 +129,7 @@ class HorizontalPodAutoscalerController(Controller):
     def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, builder: _Status) -> Decision:
         """Compute the desired replica count from the bounds and metrics."""
         spec, current = autoscaler.spec, target.spec.replicas or 0
-        history = self._histories.setdefault(_key(autoscaler), History(self._kernel.now, current))
+        history = self._histories.setdefault(autoscaler.key, History(self._kernel.now, current))
         fewest = 1 if spec.min_replicas is None else spec.min_replicas
         most = spec.max_replicas or 1
         if current == 0:
@@ -165,7 +164,7 @@ class HorizontalPodAutoscalerController(Controller):
         message = f"the HPA controller was able to update the target scale to {wanted}"
         builder.condition("AbleToScale", "True", "SucceededRescale", message)
         self._record(autoscaler, "SuccessfulRescale", size)
-        self._histories[_key(autoscaler)].scaled(self._kernel.now, target.spec.replicas or 0, wanted)
+        self._histories[autoscaler.key].scaled(self._kernel.now, target.spec.replicas or 0, wanted)
         return False
 
     def _target(self, autoscaler: HorizontalPodAutoscaler) -> Any:
@@ -177,7 +176,7 @@ class HorizontalPodAutoscalerController(Controller):
         if kind is None:
             return None, f'no matches for kind "{wanted.kind}" in group "{group}"'
         if SCALE not in kind.subresources:
-            return None, f"the server could not find the requested resource (get {Resource(kind).name})"
+            return None, f"the server could not find the requested resource (get {resource_name(kind.model)})"
         found, error = yield call(self._client.get, kind.model, autoscaler.namespace, wanted.name or "")
         return found, None if error is None else error.message
 
@@ -185,7 +184,7 @@ class HorizontalPodAutoscalerController(Controller):
 
     def _proposals(self, autoscaler: HorizontalPodAutoscaler, target: Any, current: int) -> list[Proposal]:
         """Return a proposal per metric. Raise NoMetricError if a missing one might change the result."""
-        selector = self._selectors[_key(autoscaler)] = LabelSelectorMatcher(target.spec.selector)
+        selector = self._selectors[autoscaler.key] = LabelSelectorMatcher(target.spec.selector)
         pods = [
             pod
             for pod in self._context.informer(Pod).store.values()
@@ -212,7 +211,7 @@ class HorizontalPodAutoscalerController(Controller):
         theirs, ours, selector = (
             other.spec.scale_target_ref,
             own.spec.scale_target_ref,
-            self._selectors.get(_key(other)),
+            self._selectors.get(other.key),
         )
         is_same_target = (theirs.kind, theirs.name) == (ours.kind, ours.name)
         return is_same_target or (selector is not None and any(selector.matches(pod.metadata.labels) for pod in pods))
@@ -348,7 +347,3 @@ def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tup
         name = metric.pods.metric.name if metric.pods.metric is not None else ""
         return "FailedGetPodsMetric", f"unable to get metric {name}: {api}"
     return "InvalidMetricSourceType", f'unknown metric source type "{metric.type}"'
-
-
-def _key(autoscaler: HorizontalPodAutoscaler) -> Key:
-    return autoscaler.namespace, autoscaler.name

@@ -42,19 +42,18 @@ class ReplicaSetController(Controller):
         self._sets.follow(self._enqueue, self._set_deleted)
 
     def _set_deleted(self, replica_set: Any) -> None:
-        self._pods.forget(replica_set.key)
+        self._pods.expectations.forget(replica_set.key)
         self.queue.add(replica_set.key)
 
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
         """Reconcile a ReplicaSet's pods and status."""
-        namespace, _, name = key.partition("/")
-        replica_set = self._sets.get(namespace, name)
+        replica_set = self._sets.find(key)
         if replica_set is None:
-            self._pods.forget(key)
+            self._pods.expectations.forget(key)
             return
-        may_act = self._pods.settled(key)
+        may_act = self._pods.expectations.satisfied(key)
         pods = yield from self._pods.claim(replica_set, is_active)
         terminating = self._terminating(replica_set)
         failure: ApiError | None = None

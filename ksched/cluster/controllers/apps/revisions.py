@@ -239,8 +239,6 @@ class Revisions:
 
     def renumber(self, revision: ControllerRevision, number: int) -> Any:
         """Renumber a revision whose template is current again."""
-        if revision.revision == number:
-            return revision
         return (yield from checked(self._client.update, revision.replaced(revision=number)))
 
     def delete(self, revisions: Sequence[ControllerRevision]) -> Any:

@@ -79,8 +79,7 @@ class StatefulSetController(Controller):
         """Take one StatefulSet a step further."""
         if not self._written.is_shown(key):
             raise modified("statefulsets.apps", key)
-        namespace, _, name = key.partition("/")
-        stateful_set = self._sets.get(namespace, name)
+        stateful_set = self._sets.find(key)
         if stateful_set is None:
             self._written.forget(key)
             return
@@ -165,7 +164,7 @@ class StatefulSetController(Controller):
         """Create, delete, then replace pods, one at a time unless parallel. Each step returns whether to stop."""
         steps: tuple[tuple[list[Pod], Callable[[_Sync, Pod], Any]], ...] = (
             (sync.replicas, self._establish),
-            (sync.surplus, self._fix_claims),
+            (sync.surplus, lambda sync, pod: self._claims.fix_owners(sync.set, pod)),
             (sync.surplus, self._remove),
         )
         for pods, step in steps:
@@ -226,10 +225,6 @@ class StatefulSetController(Controller):
         if error is not None:
             raise error
         self._written.note(owner.key, updated)
-
-    def _fix_claims(self, sync: _Sync, pod: Pod) -> Any:
-        yield from self._claims.fix_owners(sync.set, pod)
-        return False
 
     def _remove(self, sync: _Sync, pod: Pod) -> Any:
         """Delete a surplus pod; a healthy one only while no other is missing."""
@@ -310,14 +305,13 @@ class StatefulSetController(Controller):
 
     def _write_status(self, sync: _Sync, status: StatefulSetStatus) -> Any:
         """Write a changed status, retrying on conflict with the informer's copy."""
-        owner: StatefulSet | None = sync.set
+        owner = sync.set
         if same_status(status, sync.set.status):
             return
         for attempt in range(_TRIES):
             if attempt:
                 yield pause(self._kernel, _BETWEEN_TRIES)
                 owner = self._sets.get(sync.set.namespace, sync.set.name) or owner
-            assert owner is not None
             written, error = yield call(self._client.update_status, owner.replaced(status=status))
             if error is None:
                 self._written.note(owner.key, written)

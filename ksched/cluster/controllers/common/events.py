@@ -5,7 +5,7 @@ Identical events share one object with a count. Events that differ only in messa
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
@@ -27,23 +27,6 @@ REFILL = 5 * MINUTE
 """Time to refill one token."""
 
 
-class _Written(NamedTuple):
-    """A stored Event and its count."""
-
-    name: str
-    times: int
-
-
-class _Similar:
-    """The messages seen for one reason, and the time of the last."""
-
-    __slots__ = ("last", "messages")
-
-    def __init__(self) -> None:
-        self.messages: dict[str, None] = {}
-        self.last = 0
-
-
 class Recorder:
     """Writes the events of all controllers; nothing at all unless ``enabled``."""
 
@@ -51,8 +34,10 @@ class Recorder:
         self.enabled = enabled
         self._client = client
         self._clock = clock
-        self._written: dict[tuple[str, ...], _Written] = {}
-        self._similar: dict[tuple[str, ...], _Similar] = {}
+        self._written: dict[tuple[str, ...], tuple[str, int]] = {}
+        """The name and the count of each Event."""
+        self._similar: dict[tuple[str, ...], tuple[dict[str, None], int]] = {}
+        """By source and reason, the messages seen and the time of the last."""
         self._next_free: dict[tuple[str, ...], int] = {}
 
     def record(
@@ -61,33 +46,45 @@ class Recorder:
         """Record an event about an object; ``kind`` is Normal or Warning."""
         if not self.enabled:
             return
+        from ksched.objects.core.events import Event, EventSource  # most runs do without these models
+
         target = about if isinstance(about, ObjectReference) else reference_to(about)
         source = (component, target.kind or "", target.namespace or "", target.name or "", target.uid or "", kind)
-        similar = self._similar.get((*source, reason))
-        now = self._clock.kernel.now
-        if similar is None or now - similar.last > SIMILAR_WITHIN:
-            similar = self._similar[*source, reason] = _Similar()
-        similar.messages[message] = None
-        similar.last = now
-        combined = len(similar.messages) >= SIMILAR
-        if combined:
-            similar.messages.popitem()
-        key = (*source, reason) if combined else (*source, reason, message)
-        if combined:
-            message = f"(combined from similar events): {message}"
-        before = self._written.get(key)
-        name = f"{target.name}.{self._clock.moment():x}" if before is None else before.name
-        written = _Written(name, 1 if before is None else before.times + 1)
-        self._written[key] = written
+        is_combined = self._is_combined((*source, reason), message)
+        key = (*source, reason) if is_combined else (*source, reason, message)
+        name, earlier = self._written.get(key) or (f"{target.name}.{self._clock.moment():x}", 0)
+        self._written[key] = name, earlier + 1
         if not self._is_allowed(source):
             return
-        event = self._event(written, component, target, reason, message, kind)
-        if combined:
-            event = event.replaced(reporting_component="")
-        if before is None:
-            self._client.create(event)
-        else:
+        now = self._clock.timestamp()
+        event = Event(
+            metadata=ObjectMeta(name=name, namespace=target.namespace or DEFAULT_NAMESPACE),
+            involved_object=target,
+            reason=reason,
+            message=f"(combined from similar events): {message}" if is_combined else message,
+            source=EventSource(component=component),
+            first_timestamp=now,
+            last_timestamp=now,
+            count=earlier + 1,
+            type=kind,
+            event_time=None,
+            reporting_component="" if is_combined else component,
+            reporting_instance="",
+        )
+        if earlier:
             self._count(event)
+        else:
+            self._client.create(event)
+
+    def _is_combined(self, key: tuple[str, ...], message: str) -> bool:
+        """Note a message, and return whether enough similar ones came before it to aggregate them."""
+        now = self._clock.kernel.now
+        messages, last = self._similar.get(key, ({}, now))
+        messages = (messages if now - last <= SIMILAR_WITHIN else {}) | {message: None}
+        if is_combined := len(messages) >= SIMILAR:
+            messages.popitem()
+        self._similar[key] = messages, now
+        return is_combined
 
     def _is_allowed(self, source: tuple[str, ...]) -> bool:
         """Apply the token bucket of the component and object."""
@@ -97,27 +94,6 @@ class Recorder:
             return False
         self._next_free[source] = free + REFILL
         return True
-
-    def _event(
-        self, written: _Written, component: str, target: ObjectReference, reason: str, message: str, kind: str
-    ) -> Event:
-        from ksched.objects.core.events import Event, EventSource  # most runs do without these models
-
-        now = self._clock.timestamp()
-        return Event(
-            metadata=ObjectMeta(name=written.name, namespace=target.namespace or DEFAULT_NAMESPACE),
-            involved_object=target,
-            reason=reason,
-            message=message,
-            source=EventSource(component=component),
-            first_timestamp=now,
-            last_timestamp=now,
-            count=written.times,
-            type=kind,
-            event_time=None,
-            reporting_component=component,
-            reporting_instance="",
-        )
 
     def _count(self, event: Event) -> None:
         """Increment the Event's count, recreating it if it was deleted."""

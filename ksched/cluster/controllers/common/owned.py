@@ -13,7 +13,8 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import controller_reference, referred
-from ksched.cluster.controllers.common.workqueue import Answer, Call, call, in_batches
+from ksched.cluster.controllers.common.status import keep_owners, patch_field
+from ksched.cluster.controllers.common.workqueue import Answer, call, in_batches, unless_gone
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.sim.kernel import Kernel
@@ -60,11 +61,9 @@ class Expectations:
             expected.deletions.discard(uid)
 
     def satisfied(self, key: str) -> bool:
-        """Return whether the expectations are met or have expired."""
+        """Return whether the informer shows all of the owner's creations and deletions, or they have expired."""
         expected = self._expected.get(key)
-        if expected is None:
-            return True
-        if expected.creations == 0 and not expected.deletions:
+        if expected is None or (expected.creations == 0 and not expected.deletions):
             return True
         return self._kernel.now - expected.since > self._timeout
 
@@ -137,8 +136,8 @@ class Owned:
         self._changed = changed
         self._written = written
         self._events = context.events
-        self._component = component_of(owner)
-        self._expectations = Expectations(context.kernel, context.config.expectations_timeout)
+        self._component = f"{owner.KIND.lower().removesuffix('controller')}-controller"
+        self.expectations = Expectations(context.kernel, context.config.expectations_timeout)
         self._kernel = context.kernel
         # The scheduler's notes on a pending pod give these owners nothing to do. The idle syncs are modelled only
         # where the control plane itself is studied; the direct path does not store the notes.
@@ -166,7 +165,7 @@ class Owned:
             return
         owner = self.owner_of(obj)
         if owner is not None:
-            self._expectations.creation_observed(owner.key)
+            self.expectations.creation_observed(owner.key)
             self._changed(owner.key)
         elif obj.metadata.controller is None:
             self._wake_adopters(obj)
@@ -193,12 +192,12 @@ class Owned:
         """Record a deletion as soon as it starts."""
         owner = self.owner_of(obj)
         if owner is not None:
-            self._expectations.deletion_observed(owner.key, obj.metadata.uid or "")
+            self.expectations.deletion_observed(owner.key, obj.metadata.uid or "")
             self._changed(owner.key)
 
     def _relisted(self) -> None:
         """Requeue owners when their expectations expire, since a relist can hide events."""
-        for key, wait in self._expectations.waits().items():
+        for key, wait in self.expectations.waits().items():
             self._kernel.call_later(wait + 1, self._changed, key)
 
     def _wake_adopters(self, orphan: KubeObject) -> None:
@@ -218,11 +217,9 @@ class Owned:
             if selector.matches(obj.metadata.labels):
                 owned.append(obj)
             elif not deleting:
-                _, error = yield self._patch_owners(obj, lambda refs: tuple(r for r in refs if r.uid != meta.uid))
-                raise_unless_gone(error)
+                yield from unless_gone(keep_owners(self._client, obj, lambda reference: reference.uid != meta.uid))
         if deleting:
             return owned
-        reference = None
         for obj in filter(only, self._objects.orphans(owner.namespace)):
             if obj.metadata.deletion_timestamp is not None or not selector.matches(obj.metadata.labels):
                 continue
@@ -230,33 +227,18 @@ class Owned:
             current, error = yield call(self._client.get, self._owner, owner.namespace, owner.name)
             if error is not None or current.metadata.uid != meta.uid or current.metadata.deletion_timestamp:
                 break
-            reference = reference or controller_reference(owner)
-            adopted, error = yield self._patch_owners(obj, lambda refs, ref=reference: (*refs, ref))
-            raise_unless_gone(error)
-            if error is None:
+            adoption = patch_field(
+                self._client, obj, "metadata", "owner_references", lambda refs: (*refs, controller_reference(owner))
+            )
+            if (adopted := (yield from unless_gone(adoption))) is not None:
                 owned.append(adopted)
         return owned
 
-    def _patch_owners(self, obj: KubeObject, change: Any) -> Call:
-        def apply(current: Any) -> Any:
-            meta = current.metadata
-            return current.replaced(metadata=meta.replaced(owner_references=change(meta.owner_references)))
-
-        return call(self._client.patch, self._cls, obj.namespace, obj.name, apply, uid=obj.metadata.uid)
-
     # -- creating and deleting --------------------------------------------------------------------------------
-
-    def settled(self, key: str) -> bool:
-        """Return whether the informer shows all of the owner's creations and deletions."""
-        return self._expectations.satisfied(key)
-
-    def forget(self, key: str) -> None:
-        """Drop a deleted owner's state."""
-        self._expectations.forget(key)
 
     def create(self, key: str, objects: Sequence[KubeObject]) -> Any:
         """Create objects until one fails; return the number created and the first error."""
-        self._expectations.expect_creations(key, len(objects))
+        self.expectations.expect_creations(key, len(objects))
         answers = yield from in_batches([call(self._client.create, obj) for obj in objects])
         if self._events.enabled:
             for obj, error in answers:
@@ -267,18 +249,18 @@ class Owned:
             for obj, _ in answers:
                 if obj is not None:
                     self._written.note(key, obj)
-        self._expectations.creation_observed(key, len(objects) - created)
+        self.expectations.creation_observed(key, len(objects) - created)
         return created, errors[0] if errors else None
 
     def delete(self, key: str, objects: Sequence[KubeObject]) -> Any:
         """Delete objects; return those deleted or terminating, and the first error other than 404."""
-        self._expectations.expect_deletions(key, [obj.metadata.uid or "" for obj in objects])
+        self.expectations.expect_deletions(key, [obj.metadata.uid or "" for obj in objects])
         answers = yield [call(self._client.delete, self._cls, obj.namespace, obj.name) for obj in objects]
         self.report_deletions(key, objects, answers)
         gone, failure = [], None
         for obj, (_, error) in zip(objects, answers, strict=True):
             if error is not None:
-                self._expectations.deletion_observed(key, obj.metadata.uid or "")
+                self.expectations.deletion_observed(key, obj.metadata.uid or "")
             if error is None or error.is_not_found:
                 gone.append(obj)
             else:
@@ -293,8 +275,7 @@ class Owned:
                     self._report(key, "Delete", "Error deleting" if error else f"Deleted pod: {obj.name}", error)
 
     def _report(self, key: str, verb: str, message: str, error: ApiError | None) -> None:
-        namespace, _, name = key.partition("/")
-        owner = self._owners.get(namespace, name)
+        owner = self._owners.find(key)
         if owner is None:
             return
         if error is None:
@@ -308,17 +289,5 @@ def _is_scheduler_note(old: Any, new: Any) -> bool:
     return not new.spec.node_name and old.status is not new.status and old.status.phase == new.status.phase
 
 
-def component_of(owner: type[KubeObject]) -> str:
-    """Return the event source name of a kind's controller."""
-    return "replication-controller" if owner.KIND == "ReplicationController" else f"{owner.KIND.lower()}-controller"
-
-
 def _selector(owner: Any) -> LabelSelectorMatcher:
     return LabelSelectorMatcher(owner.spec.selector)
-
-
-def raise_unless_gone(error: ApiError | None) -> None:
-    """Raise the error of a write with a uid precondition, unless the object it was meant for is gone."""
-    # 409: there is another object by the same name.
-    if error is not None and not error.is_not_found and error.code != 409:
-        raise error

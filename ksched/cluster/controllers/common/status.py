@@ -1,4 +1,4 @@
-"""Update the conditions, status and finalizers of objects."""
+"""Update the conditions, status, finalizers and owners of objects."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.workqueue import Call, call
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.base import KubeModel
-from ksched.objects.machinery.meta import Condition, KubeObject, set_condition
+from ksched.objects.machinery.meta import Condition, KubeObject, OwnerReference, set_condition
 
 
 def without(conditions: Iterable[Condition], kind: str) -> tuple[Condition, ...]:
@@ -29,6 +29,24 @@ def same_status(left: KubeModel, right: KubeModel) -> bool:
     """Compare two statuses, treating absent numbers as zero."""
     others = right.__dict__
     return all((value or None) == (others[field] or None) for field, value in left.__dict__.items())
+
+
+def patch_field(client: Client, obj: KubeObject, part: str, field: str, change: Callable[[Any], Any]) -> Call:
+    """Return the call that applies ``change`` to one field of the stored object's ``part``: metadata or spec."""
+
+    def apply(current: Any) -> Any:
+        holder = getattr(current, part)
+        value = change(getattr(holder, field))
+        if value == getattr(holder, field):
+            return current
+        return current.replaced(**{part: holder.replaced(**{field: value})})
+
+    return call(client.patch, type(obj), obj.namespace, obj.name, apply, uid=obj.metadata.uid)
+
+
+def keep_owners(client: Client, obj: KubeObject, keep: Callable[[OwnerReference], bool]) -> Call:
+    """Return the call that removes all owner references of an object but those to ``keep``."""
+    return patch_field(client, obj, "metadata", "owner_references", lambda refs: tuple(filter(keep, refs)))
 
 
 def without_finalizer(

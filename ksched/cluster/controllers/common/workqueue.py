@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Generator, Hashable, Sequence
+from functools import partial
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError, Then
@@ -24,6 +25,8 @@ from ksched.sim.kernel import SECOND, Kernel, Timer
 Answer = tuple[Any, ApiError | None]
 Call = Callable[[Then], object]
 Steps = Generator[Call | Sequence[Call], Any, None]
+GONE = (404, 409)
+"""The codes of a write with a uid precondition whose object is gone; 409 if another one has its name."""
 
 
 def call(method: Callable[..., object], *args: Any, **options: Any) -> Call:
@@ -47,9 +50,17 @@ def if_found(method: Callable[..., object], *args: Any, **options: Any) -> Gener
     return result
 
 
+def unless_gone(write: Call) -> Generator[Call, Any, Any]:
+    """Make a write with a uid precondition and return its result, or None if the object it was meant for is gone."""
+    result, error = yield write
+    if error is not None and error.code not in GONE:
+        raise error
+    return result
+
+
 def part(steps: Steps) -> Call:
     """Wrap ``steps`` as a call for concurrent use. Its response is (None, error)."""
-    return lambda then: run(steps, lambda error: then(None, error if isinstance(error, ApiError) else None))
+    return lambda then: run(steps, lambda error: then(None, error))
 
 
 def pause(kernel: Kernel, delay: int) -> Call:
@@ -70,12 +81,8 @@ def in_batches(calls: Sequence[Call]) -> Any:
     return answers
 
 
-def run(steps: Steps, done: Callable[[Exception | None], object]) -> None:
-    """Run ``steps`` to its end, then call ``done(error)``; an ApiError that escapes it is passed, others are bugs."""
-    _resume(steps, None, done)
-
-
-def _resume(steps: Steps, answer: Any, done: Callable[[Exception | None], object]) -> None:
+def run(steps: Steps, done: Callable[[ApiError | None], object], answer: Any = None) -> None:
+    """Resume ``steps`` and, at its end, call ``done(error)``; an ApiError that escapes is passed, others are bugs."""
     try:
         wanted = steps.send(answer)
     except StopIteration:
@@ -85,58 +92,29 @@ def _resume(steps: Steps, answer: Any, done: Callable[[Exception | None], object
         done(error)
         return
     if callable(wanted):
-        wanted(lambda result, error: _resume(steps, (result, error), done))
+        wanted(lambda result, error: run(steps, done, (result, error)))
     else:
         _together(steps, wanted, done)
 
 
-def _together(steps: Steps, calls: Sequence[Call], done: Callable[[Exception | None], object]) -> None:
+def _together(steps: Steps, calls: Sequence[Call], done: Callable[[ApiError | None], object]) -> None:
     answers: list[Answer] = [(None, None)] * len(calls)
     missing = len(calls)
     if not missing:
-        _resume(steps, answers, done)
+        run(steps, done, answers)
 
-    def collect(index: int) -> Then:
-        def then(result: Any, error: ApiError | None) -> None:
-            nonlocal missing
-            answers[index] = (result, error)
-            missing -= 1
-            if missing == 0:
-                _resume(steps, answers, done)
-
-        return then
+    def collect(index: int, result: Any, error: ApiError | None) -> None:
+        nonlocal missing
+        answers[index] = (result, error)
+        missing -= 1
+        if missing == 0:
+            run(steps, done, answers)
 
     for index, one in enumerate(calls):
-        one(collect(index))
+        one(partial(collect, index))
 
 
 Key = Any
-
-
-class RateLimiter:
-    """Retry delays: the longer of a per-key exponential back-off and a shared token bucket."""
-
-    def __init__(self, kernel: Kernel, config: ControllersConfig) -> None:
-        self._kernel = kernel
-        self._base = config.base_delay
-        self._max = config.max_delay
-        self._failures: dict[Key, int] = {}
-        self._token_every = SECOND // config.qps
-        self._burst = config.burst
-        self._next_free = -self._burst * self._token_every  # when the next token becomes available, burst included
-
-    def delay(self, key: Key) -> int:
-        """Record a failure of ``key`` and return its delay in ns."""
-        failures = self._failures.get(key, 0)
-        self._failures[key] = failures + 1
-        own = min(self._base << min(failures, 40), self._max)
-        now = self._kernel.now
-        self._next_free = max(self._next_free, now - self._burst * self._token_every) + self._token_every
-        return max(own, self._next_free - now)
-
-    def forget(self, key: Key) -> None:
-        """Reset the failure count of ``key``."""
-        self._failures.pop(key, None)
 
 
 class WorkQueue:
@@ -148,7 +126,9 @@ class WorkQueue:
         self._kernel = kernel
         self._sync = sync
         self._free = workers or config.workers
-        self._limiter = RateLimiter(kernel, config)
+        self._config = config
+        self._failures: dict[Key, int] = {}
+        self._bucket_full_at = 0
         self._waiting: deque[Key] = deque()
         self._dirty: dict[Key, None] = {}
         self._processing: dict[Key, None] = {}
@@ -178,8 +158,14 @@ class WorkQueue:
         self._delayed[key] = self._kernel.call_at(due, self._due, key, priority=RECONCILE)
 
     def add_rate_limited(self, key: Key) -> None:
-        """Sync ``key`` again after a failure, later each time."""
-        self.add_after(key, self._limiter.delay(key))
+        """Sync ``key`` again after the longer of its own exponential back-off and the wait for a shared token."""
+        config, now = self._config, self._kernel.now
+        failures = self._failures.get(key, 0)
+        self._failures[key] = failures + 1
+        own = min(config.base_delay << min(failures, 40), config.max_delay)
+        token_every = SECOND // config.qps
+        self._bucket_full_at = max(self._bucket_full_at, now) + token_every
+        self.add_after(key, max(own, self._bucket_full_at - config.burst * token_every - now))
 
     def _due(self, key: Key) -> None:
         del self._delayed[key]
@@ -197,21 +183,18 @@ class WorkQueue:
             del self._dirty[key]
             self._processing[key] = None
             self._free -= 1
-            run(self._sync(key), self._done(key))
+            run(self._sync(key), partial(self._done, key))
 
-    def _done(self, key: Key) -> Callable[[Exception | None], None]:
-        def done(error: Exception | None) -> None:
-            self._free += 1
-            del self._processing[key]
-            if error is None:
-                self._limiter.forget(key)
-            else:
-                self.add_rate_limited(key)
-            if key in self._dirty:
-                self._waiting.append(key)
-            self._wake()
-
-        return done
+    def _done(self, key: Key, error: ApiError | None) -> None:
+        self._free += 1
+        del self._processing[key]
+        if error is None:
+            self._failures.pop(key, None)
+        else:
+            self.add_rate_limited(key)
+        if key in self._dirty:
+            self._waiting.append(key)
+        self._wake()
 
 
 class Backoff:

@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.common.context import Context, Controller
-from ksched.cluster.controllers.common.events import NORMAL, WARNING, reference_to
+from ksched.cluster.controllers.common.events import WARNING, reference_to
 from ksched.cluster.controllers.common.pods import controller_reference, referred
 from ksched.cluster.controllers.common.workqueue import Steps, call, checked, if_found
 from ksched.cluster.controllers.jobs.tracking import COMPLETE, JOB_FAILED, finished_condition
@@ -164,8 +164,7 @@ class CronJobController(Controller):
 
     def sync(self, key: str) -> Steps:
         """Reconcile a CronJob's Jobs and create the next if it is due."""
-        namespace, _, name = key.partition("/")
-        cron_job = self._cron_jobs.get(namespace, name)
+        cron_job = self._cron_jobs.find(key)
         if cron_job is None:
             return
         jobs = self._jobs.of(cron_job.metadata.uid or "")
@@ -200,13 +199,10 @@ class CronJobController(Controller):
         _, error = yield call(self._client.delete, Job, job.namespace, job.name, propagation="Background")
         if error is None:
             sync.forget(job.metadata.uid)
-            self._report(sync, "SuccessfulDelete", f"Deleted job {job.name}")
+            self._record(sync.cron_job, "SuccessfulDelete", f"Deleted job {job.name}")
         else:
-            self._report(sync, "FailedDelete", f"Deleted job: {error.message}", WARNING)
+            self._record(sync.cron_job, "FailedDelete", f"Deleted job: {error.message}", WARNING)
         return error
-
-    def _report(self, sync: _Sync, reason: str, message: str, kind: str = NORMAL) -> None:
-        self._record(sync.cron_job, reason, message, kind)
 
     def _note_jobs(self, sync: _Sync, jobs: Sequence[Job]) -> Any:
         """Bring the list of active Jobs, and when the last one succeeded, up to date."""
@@ -219,7 +215,7 @@ class CronJobController(Controller):
                 continue
             if is_listed:
                 sync.forget(job.metadata.uid)
-                self._report(sync, "SawCompletedJob", f"Saw completed job: {job.name}, condition: {end.type}")
+                self._record(sync.cron_job, "SawCompletedJob", f"Saw completed job: {job.name}, condition: {end.type}")
             done = job.status.completion_time
             if end.type == COMPLETE and done and done > (sync.cron_job.status.last_successful_time or ""):
                 sync.set(last_successful_time=done)
@@ -228,7 +224,7 @@ class CronJobController(Controller):
             if known.uid not in existing:
                 found = yield from if_found(self._client.get, Job, known.namespace, known.name)
                 if found is None:
-                    self._report(sync, "MissingJob", f"Active job went missing: {known.name}")
+                    self._record(sync.cron_job, "MissingJob", f"Active job went missing: {known.name}")
                     sync.forget(known.uid)
 
     def _read_again(self, sync: _Sync, job: Job) -> Any:
@@ -238,7 +234,7 @@ class CronJobController(Controller):
             sync.cron_job = current
         else:
             message = f"Saw a job that the controller did not create or forgot: {job.name}"
-            self._report(sync, "UnexpectedJob", message, WARNING)
+            self._record(sync.cron_job, "UnexpectedJob", message, WARNING)
 
     # -- the next Job -----------------------------------------------------------------------------------------
 
@@ -266,15 +262,14 @@ class CronJobController(Controller):
         deadline = spec.starting_deadline_seconds
         if deadline is not None and due + timedelta(seconds=deadline) < self._now():
             message = f"Missed scheduled time to start a job: {due.strftime('%a, %d %b %Y %H:%M:%S UTC')}"
-            self._report(sync, "MissSchedule", message, WARNING)
+            self._record(sync.cron_job, "MissSchedule", message, WARNING)
             return False
-        if any(
-            known.name == name for known in sync.active
-        ) or sync.cron_job.status.last_schedule_time == format_timestamp(due):
+        is_active = any(known.name == name for known in sync.active)
+        if is_active or sync.cron_job.status.last_schedule_time == format_timestamp(due):
             return False
         if spec.concurrency_policy == "Forbid" and sync.active:
             message = "Not starting job because prior execution is running and concurrency policy is Forbid"
-            self._report(sync, "JobAlreadyActive", message)
+            self._record(sync.cron_job, "JobAlreadyActive", message)
             return False
         return True
 
@@ -300,7 +295,7 @@ class CronJobController(Controller):
         )
         created, error = yield call(self._client.create, Job(metadata=meta, spec=template.spec))
         if error is None:
-            self._report(sync, "SuccessfulCreate", f"Created job {created.name}")
+            self._record(sync.cron_job, "SuccessfulCreate", f"Created job {created.name}")
         if error is not None and error.is_already_exists:
             created, error = yield call(self._client.get, Job, cron_job.namespace, meta.name)
             owner = created.metadata.controller if created is not None else None
@@ -308,7 +303,7 @@ class CronJobController(Controller):
             if error is None and (is_known or owner is None or owner.uid != cron_job.metadata.uid):
                 return None
         if error is not None:
-            self._report(sync, "FailedCreate", f"Error creating job: {error.message}", WARNING)
+            self._record(sync.cron_job, "FailedCreate", f"Error creating job: {error.message}", WARNING)
             raise error
         return created
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.common.context import Context, Controller
-from ksched.cluster.controllers.common.owned import Owned, raise_unless_gone
+from ksched.cluster.controllers.common.owned import Owned
 from ksched.cluster.controllers.common.pods import (
     controller_reference,
     is_active,
@@ -20,7 +20,8 @@ from ksched.cluster.controllers.common.pods import (
     ready_since,
     removal_order,
 )
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.status import without_finalizer
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, unless_gone
 from ksched.cluster.controllers.jobs import indexes
 from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import parse_indexes
@@ -34,7 +35,6 @@ from ksched.cluster.controllers.jobs.tracking import (
     Tracker,
     finished_condition,
     is_tracked,
-    remove_finalizer,
 )
 from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import Pod
@@ -55,20 +55,16 @@ class JobController(Controller):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._config = context.config
-        self._is_full_control_plane = context.is_full_control_plane
         self._jobs = context.informer(Job)
         self._all_pods = context.informer(Pod)
         self._failures: dict[str, Failures] = {}
         self.orphans = WorkQueue(context.kernel, self.release, context.config)
         self._pods = Owned(context, Pod, Job, self._enqueue_batched)
         self._tracker = Tracker(context)
-        self._jobs.add_handler(self._job_added, self._job_updated, self._job_deleted)
+        self._jobs.add_handler(self._enqueue, self._job_updated, self._job_deleted)
         self._all_pods.add_handler(None, self._pod_updated, self._pod_deleted)
 
     # -- events -----------------------------------------------------------------------------------------------
-
-    def _job_added(self, job: Job) -> None:
-        self.queue.add(job.key)
 
     def _job_updated(self, old: Job, new: Job) -> None:
         # Status updates, most of them the controller's own, are batched with the pod events that follow.
@@ -88,8 +84,9 @@ class JobController(Controller):
 
     def _pod_updated(self, old: Pod, new: Pod) -> None:
         if is_tracked(new):
-            if new.metadata.controller is None or new.metadata.deletion_timestamp is not None:
-                self._release_if_orphan(new)
+            meta = new.metadata
+            if (meta.controller is None or meta.deletion_timestamp is not None) and self._is_orphan(new):
+                self.orphans.add((new.namespace, new.name))
         elif is_tracked(old):
             self._pod_deleted(new)
 
@@ -97,10 +94,6 @@ class JobController(Controller):
         job = self._pods.owner_of(pod)
         if job is not None:
             self._tracker.finalizer_gone(job.key, pod)
-
-    def _release_if_orphan(self, pod: Pod) -> None:
-        if self._is_orphan(pod):
-            self.orphans.add((pod.namespace, pod.name))
 
     def _is_orphan(self, pod: Pod) -> bool:
         """Return whether the Job of a pod that is held for it will not count it any more."""
@@ -114,24 +107,22 @@ class JobController(Controller):
         """Remove the tracking finalizer from an orphaned pod."""
         pod = self._all_pods.get(*key)
         if pod is not None and is_tracked(pod) and self._is_orphan(pod):
-            _, error = yield remove_finalizer(self._client, pod)
-            raise_unless_gone(error)
+            yield from unless_gone(without_finalizer(self._client, pod, TRACKING_FINALIZER))
 
     # -- sync -------------------------------------------------------------------------------------------------
 
     def sync(self, key: str) -> Steps:
         """Reconcile a Job's pods and status."""
-        namespace, _, name = key.partition("/")
-        job = self._jobs.get(namespace, name)
+        job = self._jobs.find(key)
         if job is None or finished_condition(job) is not None:
             self._failures.pop(key, None)
             if job is None:
-                self._pods.forget(key)
+                self._pods.expectations.forget(key)
                 self._tracker.forget(key)
             return
         if _is_managed_elsewhere(job):
             return
-        may_act = self._pods.settled(key)
+        may_act = self._pods.expectations.satisfied(key)
         pods = yield from self._pods.claim(job)
         sync = JobSync(job, pods)
         self._count(sync)
@@ -293,13 +284,12 @@ class JobController(Controller):
         missing = min(wanted - awaited - sync.active, MAX_PODS_PER_SYNC)
         if missing <= 0:
             return None
-        wait = 0
-        if spec.backoff_limit_per_index is None:
-            wait = sync.failures.wait(self._clock.kernel.now, self._config.job_backoff, self._config.job_max_backoff)
-        new = [] if wait else self._new_pods(sync, missing)
+        wait = sync.failures.wait(self._kernel.now, self._config.job_backoff, self._config.job_max_backoff)
+        if wait and spec.backoff_limit_per_index is None:
+            self.queue.add_after(job.key, max(wait, self._config.job_sync_batch))
+            return None
+        new = self._new_pods(sync, missing)
         if not new:
-            if wait:
-                self.queue.add_after(job.key, max(wait, self._config.job_sync_batch))
             return None
         created, failure = yield from self._pods.create(job.key, new)
         sync.active += created
@@ -337,7 +327,7 @@ class JobController(Controller):
                 labels=template.metadata.labels | mark,
                 annotations=annotations,
             )
-            if self._is_full_control_plane:
+            if self._context.is_full_control_plane:
                 spec = indexes.with_index_variable(pod.spec)
                 pod = pod.replaced(spec=spec.replaced(hostname=f"{job.name}-{index}"))
             new_pods.append(pod)
@@ -361,7 +351,7 @@ class JobController(Controller):
 
     def _delete(self, sync: JobSync, pods: list[Pod]) -> Any:
         """Delete pods that are not wanted, which do not count as failed."""
-        yield [remove_finalizer(self._client, pod) for pod in pods]
+        yield [without_finalizer(self._client, pod, TRACKING_FINALIZER) for pod in pods]
         gone, failure = yield from self._pods.delete(sync.job.key, pods)
         for pod in gone:
             sync.note_deleted(pod)

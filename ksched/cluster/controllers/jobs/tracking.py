@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import ready_since
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Call, checked
+from ksched.cluster.controllers.common.workqueue import checked
 from ksched.cluster.controllers.jobs.failures import IGNORE, Failures, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import completion_index, format_indexes, is_indexed, valid_indexes
 from ksched.objects.apis.batch import Job, JobStatus, UncountedTerminatedPods
@@ -155,7 +154,7 @@ class Tracker:
     def _release(self, key: str, pods: Sequence[Pod], held: set[str | None]) -> Any:
         """Remove the pods' finalizers and drop them from ``held``; return the error, if any."""
         self._going.setdefault(key, set()).update(pod.metadata.uid or "" for pod in pods)
-        answers = yield [remove_finalizer(self._client, pod) for pod in pods]
+        answers = yield [without_finalizer(self._client, pod, TRACKING_FINALIZER) for pod in pods]
         failure = None
         for pod, (_, error) in zip(pods, answers, strict=True):
             if error is not None:
@@ -243,8 +242,3 @@ def _differs(new: JobStatus, old: JobStatus) -> bool:
         return True
     before, after = old.uncounted_terminated_pods or _NONE, new.uncounted_terminated_pods or _NONE
     return new.conditions != old.conditions or after.succeeded != before.succeeded or after.failed != before.failed
-
-
-def remove_finalizer(client: Client, pod: Pod) -> Call:
-    """Return the call that lets the pod be deleted."""
-    return without_finalizer(client, pod, TRACKING_FINALIZER)

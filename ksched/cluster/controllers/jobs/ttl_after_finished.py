@@ -18,16 +18,15 @@ class TTLAfterFinishedController(Controller):
         self._jobs.follow(self._enqueue)
 
     def _enqueue(self, job: Job) -> None:
-        if self._expires(job) is not None and job.metadata.deletion_timestamp is None:
+        if self._left(job) is not None:
             self.queue.add(job.key)
 
-    def _expires(self, job: Job) -> int | None:
-        """Return the expiry time (ns), or None if the Job is unfinished or has no TTL."""
-        condition = finished_condition(job)
-        ttl = job.spec.ttl_seconds_after_finished
-        if condition is None or ttl is None or condition.last_transition_time is None:
+    def _left(self, job: Job) -> int | None:
+        """Return the ns until the Job expires, or None if it is unfinished, is being deleted or has no TTL."""
+        condition, ttl = finished_condition(job), job.spec.ttl_seconds_after_finished
+        if ttl is None or condition is None or not condition.last_transition_time or job.metadata.deletion_timestamp:
             return None
-        return self._clock.parse(condition.last_transition_time) + ttl * SECOND
+        return self._clock.parse(condition.last_transition_time) + ttl * SECOND - self._kernel.now
 
     def sync(self, key: str) -> Steps:
         """Delete an expired Job, or requeue it for its expiry."""
@@ -42,11 +41,7 @@ class TTLAfterFinishedController(Controller):
         yield from if_found(self._client.delete, Job, namespace, name, uid=fresh.metadata.uid, propagation="Foreground")
 
     def _too_old(self, job: Job) -> bool:
-        expires = self._expires(job)
-        if expires is None or job.metadata.deletion_timestamp is not None:
-            return False
-        left = expires - self._clock.kernel.now
-        if left > 0:
+        left = self._left(job)
+        if left is not None and left > 0:
             self.queue.add_after(job.key, left)
-            return False
-        return True
+        return left is not None and left <= 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ksched.cluster.apiserver.registry import Resource
+from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.controllers.apps.rollout import resolve
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
@@ -33,7 +33,7 @@ def scale_of_owner(context: Context, pod: Pod, owner: OwnerReference) -> tuple[s
     if kind is None:
         raise LookupError(f'no matches for kind "{owner.kind}" in version "{owner.api_version}"')
     if SCALE not in kind.subresources:
-        raise LookupError(f"{Resource(kind).name} does not implement the scale subresource")
+        raise LookupError(f"{resource_name(kind.model)} does not implement the scale subresource")
     found = referred(context.informer(kind.model), pod.namespace, owner)
     if found is None:
         raise LookupError(f'found no controllers for pod "{pod.name}"')

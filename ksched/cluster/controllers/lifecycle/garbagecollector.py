@@ -11,11 +11,11 @@ from typing import Any
 from ksched.cluster.apiserver.deletion import BACKGROUND, FOREGROUND, ORPHAN, PROPAGATION_FINALIZERS
 from ksched.cluster.apiserver.registry import RESOURCES
 from ksched.cluster.controllers.common.context import Context, Controller
-from ksched.cluster.controllers.common.owned import raise_unless_gone
-from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Call, Steps, call, if_found
+from ksched.cluster.controllers.common.status import keep_owners, without_finalizer
+from ksched.cluster.controllers.common.workqueue import GONE, Steps, call, if_found, unless_gone
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import KubeObject, OwnerReference
+from ksched.objects.unmodelled import group_of
 
 _FOREGROUND = PROPAGATION_FINALIZERS[FOREGROUND]
 _ORPHAN = PROPAGATION_FINALIZERS[ORPHAN]
@@ -42,7 +42,7 @@ class GarbageCollector(Controller):
                 self._watch(kind.model)
 
     def _watch(self, model: type[KubeObject]) -> None:
-        self._models[_group(model.API_VERSION), model.KIND] = model
+        self._models[group_of(model.API_VERSION), model.KIND] = model
         self._context.informer(model).add_handler(self._added, self._updated, self._deleted)
 
     # -- the graph --------------------------------------------------------------------------------------------
@@ -99,11 +99,9 @@ class GarbageCollector(Controller):
         """Orphan or delete a terminating object's dependents, or delete an object without remaining owners."""
         model, namespace, name, uid = key
         current = yield from if_found(self._client.get, model, namespace, name)
-        if current is None:
+        if current is None or current.metadata.uid != uid:
             return
         meta = current.metadata
-        if meta.uid != uid:
-            return
         if meta.deletion_timestamp is not None:
             if _ORPHAN in meta.finalizers:
                 yield from self._orphan_dependents(current)
@@ -118,7 +116,7 @@ class GarbageCollector(Controller):
         solid: list[OwnerReference] = []
         waiting: list[OwnerReference] = []
         for reference in meta.owner_references:
-            model = self._models.get((_group(reference.api_version or ""), reference.kind or ""))
+            model = self._models.get((group_of(reference.api_version), reference.kind or ""))
             if model is None:
                 solid.append(reference)  # owners of a kind that is not watched are taken to exist
                 continue
@@ -130,8 +128,7 @@ class GarbageCollector(Controller):
         if solid:
             if len(solid) < len(meta.owner_references):
                 kept = {reference.uid for reference in solid}
-                _, error = yield _without_owners(self._client, obj, lambda r: r.uid in kept)
-                raise_unless_gone(error)
+                yield from unless_gone(keep_owners(self._client, obj, lambda r: r.uid in kept))
             return
         # With a foreground owner waiting, dependents of its dependents are deleted first too.
         has_dependents = bool(self._dependents.get(meta.uid))
@@ -143,10 +140,9 @@ class GarbageCollector(Controller):
             propagation = FOREGROUND
         else:
             propagation = BACKGROUND
-        _, error = yield call(
-            self._client.delete, type(obj), obj.namespace, obj.name, uid=meta.uid, propagation=propagation
+        yield from unless_gone(
+            call(self._client.delete, type(obj), obj.namespace, obj.name, uid=meta.uid, propagation=propagation)
         )
-        raise_unless_gone(error)
 
     def _owner(self, model: type[KubeObject], namespace: str, reference: OwnerReference) -> Any:
         """Fetch the owner from the api-server; return None if it was deleted."""
@@ -161,8 +157,7 @@ class GarbageCollector(Controller):
             if any(r.uid == owner.metadata.uid and r.block_owner_deletion for r in d.metadata.owner_references)
         ]
         if not blocking:
-            _, error = yield without_finalizer(self._client, owner, _FOREGROUND)
-            raise_unless_gone(error)
+            yield from unless_gone(without_finalizer(self._client, owner, _FOREGROUND))
         for dependent in dependents:
             if dependent.metadata.deletion_timestamp is None:
                 self.queue.add(_key(dependent))
@@ -170,26 +165,12 @@ class GarbageCollector(Controller):
     def _orphan_dependents(self, owner: Any) -> Any:
         uid = owner.metadata.uid
         dependents = list(self._dependents.get(uid, {}).values())
-        answers = yield [_without_owners(self._client, d, lambda r: r.uid != uid) for d in dependents]
+        answers = yield [keep_owners(self._client, d, lambda r: r.uid != uid) for d in dependents]
         for _, error in answers:
-            raise_unless_gone(error)
-        _, error = yield without_finalizer(self._client, owner, _ORPHAN)
-        raise_unless_gone(error)
+            if error is not None and error.code not in GONE:
+                raise error
+        yield from unless_gone(without_finalizer(self._client, owner, _ORPHAN))
 
 
 def _key(obj: Any) -> tuple[type[KubeObject], str, str, str]:
     return type(obj), obj.namespace, obj.name, obj.metadata.uid or ""
-
-
-def _group(api_version: str) -> str:
-    return api_version.rpartition("/")[0]
-
-
-def _without_owners(client: Any, obj: Any, keep: Any) -> Call:
-    def change(current: Any) -> Any:
-        references = tuple(r for r in current.metadata.owner_references if keep(r))
-        if references == current.metadata.owner_references:
-            return current
-        return current.replaced(metadata=current.metadata.replaced(owner_references=references))
-
-    return call(client.patch, type(obj), obj.namespace, obj.name, change, uid=obj.metadata.uid)

@@ -14,11 +14,10 @@ from enum import Enum
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.controllers.common.context import Context
-from ksched.cluster.controllers.common.events import NORMAL, WARNING
-from ksched.cluster.controllers.common.owned import raise_unless_gone
+from ksched.cluster.controllers.common.context import Context, Controller
+from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.status import set_pod_condition
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, if_found
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, if_found, unless_gone
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.nodes.taints import (
     NOT_READY,
@@ -32,7 +31,7 @@ from ksched.objects.apis.scheduling import Lease
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE
-from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
+from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of, set_condition
 from ksched.objects.node_labels import BETA_LABELS
 from ksched.objects.wellknown import NODE_LEASES, REGION_LABEL, ZONE_LABEL
 from ksched.sim.kernel import SECOND
@@ -126,23 +125,23 @@ def adapt_rates(
     return all_fail, all_failed
 
 
-COMPONENT = "node-controller"
 EXCLUDED = "node.kubernetes.io/exclude-disruption"
 """Label that excludes a node from zone health."""
 
 KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
+_NEVER_POSTED = {"reason": "NodeStatusNeverUpdated", "message": "Kubelet never posted node status."}
+_STOPPED_POSTING = {"reason": "NodeStatusUnknown", "message": "Kubelet stopped posting node status."}
 _MONITOR = "look"
 
 
-class NodeLifecycleController:
-    """Node lifecycle, with queues for NoSchedule taints, health checks and newly bound pods."""
+class NodeLifecycleController(Controller):
+    """``queue`` holds the names of changed nodes. Other queues serve health checks, evictions and newly bound pods."""
+
+    COMPONENT = "node-controller"
 
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._kernel = context.kernel
-        self._clock = context.clock
-        self._client = context.client
+        super().__init__(context)
         self._config = context.config
         self._nodes = context.informer(Node)
         self._heartbeats: dict[str, int] = {}
@@ -150,7 +149,6 @@ class NodeLifecycleController:
         self._zones: dict[Zone, EvictionQueue] = {}
         self._known: dict[str, Node] = {}
         self._bound_pods: WorkQueue | None = None
-        self.changed_nodes = WorkQueue(context.kernel, self.sync_node, context.config)
         self.monitor_queue = WorkQueue(context.kernel, self.monitor, context.config, workers=1)
         self.evictions = WorkQueue(context.kernel, self.evict_from, context.config, workers=1)
         self._nodes.follow(self._node_changed, self._node_gone)
@@ -160,7 +158,7 @@ class NodeLifecycleController:
 
     def _node_changed(self, node: Node) -> None:
         if self._context.manages(node):
-            self.changed_nodes.add(node.name)
+            self.queue.add(node.name)
             self._monitor_at(self._kernel.now + 1)
 
     def _node_gone(self, node: Node) -> None:
@@ -195,7 +193,7 @@ class NodeLifecycleController:
 
     # -- one node ---------------------------------------------------------------------------------------------
 
-    def sync_node(self, name: str) -> Steps:
+    def sync(self, name: str) -> Steps:
         """Bring the node's NoSchedule taints in line with its conditions, and its old labels with the new ones."""
         node = self._nodes.get(None, name)
         if node is None:
@@ -205,8 +203,9 @@ class NodeLifecycleController:
         labels = node.metadata.labels
         repeated = {old: labels[new] for old, new in BETA_LABELS if new in labels and labels.get(old) != labels[new]}
         if repeated:
-            _, error = yield call(self._client.patch, Node, None, name, lambda current: _labelled(current, repeated))
-            raise_unless_gone(error)
+            yield from unless_gone(
+                call(self._client.patch, Node, None, name, lambda current: _labelled(current, repeated))
+            )
 
     # -- all nodes --------------------------------------------------------------------------------------------
 
@@ -227,7 +226,7 @@ class NodeLifecycleController:
             if now is not None:
                 yield from self._mark_for_eviction(node, before)
             if now != "True" and before == "True":
-                self._record(node, "NodeNotReady", f"Node {node.name} status is now: NodeNotReady")
+                self._record(_reference(node), "NodeNotReady", f"Node {node.name} status is now: NodeNotReady")
                 yield from self._pods_are_not_ready(node.name)
         all_fail, all_failed = adapt_rates(self._zones, ready, self._config, self._kernel.now)
         if all_fail and not all_failed:
@@ -242,12 +241,12 @@ class NodeLifecycleController:
         current = {node.name: node for node in nodes}
         for name, node in current.items():
             if name not in self._known:
-                self._record(node, "RegisteredNode", f"Registered Node {name} in Controller")
+                self._record(_reference(node), "RegisteredNode", f"Registered Node {name} in Controller")
                 self._zone(node)
                 yield from self._cancel_eviction(node)
         for name, node in self._known.items():
             if name not in current:
-                self._record(node, "RemovingNode", f"Removing Node {name} from Controller")
+                self._record(_reference(node), "RemovingNode", f"Removing Node {name} from Controller")
         self._known = current
 
     def _health(self, node: Node) -> Any:
@@ -260,29 +259,14 @@ class NodeLifecycleController:
         return "Unknown"
 
     def _unknown_conditions(self, node: Node) -> tuple[Condition, ...]:
-        now = self._clock.timestamp()
-        conditions = list(node.status.conditions)
+        conditions = node.status.conditions
         for kind in KUBELET_CONDITIONS:
-            old = condition_of(conditions, kind)
+            old, why = condition_of(conditions, kind), _STOPPED_POSTING
             if old is None:
-                conditions.append(
-                    Condition(
-                        type=kind,
-                        status="Unknown",
-                        last_heartbeat_time=node.metadata.creation_timestamp,
-                        last_transition_time=now,
-                        reason="NodeStatusNeverUpdated",
-                        message="Kubelet never posted node status.",
-                    )
-                )
-            elif old.status != "Unknown":
-                conditions[conditions.index(old)] = old.replaced(
-                    status="Unknown",
-                    last_transition_time=now,
-                    reason="NodeStatusUnknown",
-                    message="Kubelet stopped posting node status.",
-                )
-        return tuple(conditions)
+                old, why = Condition(type=kind, last_heartbeat_time=node.metadata.creation_timestamp), _NEVER_POSTED
+            if old.status != "Unknown":
+                conditions = set_condition(conditions, old.replaced(status="Unknown", **why), self._clock.timestamp())
+        return conditions
 
     def _mark_for_eviction(self, node: Node, status: str | None) -> Any:
         """Swap the node's NoExecute taint to match its status, or queue the node if it has none."""
@@ -383,13 +367,9 @@ class NodeLifecycleController:
         target = (Pod, pod.namespace, pod.name)
         _, error = yield call(self._client.patch, *target, change, subresource="status", uid=pod.metadata.uid)
         if error is None:
-            self._context.events.record(COMPONENT, pod, "NodeNotReady", "Node is not ready", WARNING)
+            self._record(pod, "NodeNotReady", "Node is not ready", WARNING)
         elif not error.is_not_found and self._bound_pods is not None:
             self._bound_pods.add_rate_limited((pod.namespace, pod.name))
-
-    def _record(self, node: Node, reason: str, message: str) -> None:
-        reference = ObjectReference(kind="Node", name=node.name, uid=node.metadata.uid, api_version="v1")
-        self._context.events.record(COMPONENT, reference, reason, message, NORMAL)
 
 
 def _no_execute_keys(status: str | None) -> tuple[str, str]:
@@ -399,3 +379,7 @@ def _no_execute_keys(status: str | None) -> tuple[str, str]:
 
 def _labelled(node: Node, labels: dict[str, str]) -> Node:
     return node.replaced(metadata=node.metadata.replaced(labels={**node.metadata.labels, **labels}))
+
+
+def _reference(node: Node) -> ObjectReference:
+    return ObjectReference(kind="Node", name=node.name, uid=node.metadata.uid, api_version="v1")

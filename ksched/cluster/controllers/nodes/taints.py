@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.context import Context, Controller
-from ksched.cluster.controllers.common.owned import raise_unless_gone
-from ksched.cluster.controllers.common.status import set_pod_condition
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call
+from ksched.cluster.controllers.common.status import patch_field, set_pod_condition
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, unless_gone
 from ksched.cluster.priorities import RECONCILE
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod, Toleration
@@ -61,36 +60,19 @@ def no_schedule_changes(node: Node) -> tuple[list[str], list[str]]:
     return [key for key in wanted if key not in existing], [key for key in existing if key not in wanted]
 
 
-def swap_taints(client: Client, node: Node, effect: str, add: Iterable[str], remove: Collection[str], now: str) -> Any:
+def swap_taints(client: Client, node: Node, effect: str, add: Sequence[str], remove: Sequence[str], now: str) -> Any:
     """Add the new taints, then remove the old ones, as sync steps."""
-    new = [Taint(key=key, effect=effect, time_added=now) for key in add]
-    if new:
-        yield from _write(client, node, lambda taints: _with(taints, new))
+
+    def write(keys: Sequence[str], *new: Taint) -> Any:
+        def change(taints: tuple[Taint, ...]) -> tuple[Taint, ...]:
+            return (*(taint for taint in taints if taint.effect != effect or taint.key not in keys), *new)
+
+        return unless_gone(patch_field(client, node, "spec", "taints", change))
+
+    if add:
+        yield from write(add, *(Taint(key=key, effect=effect, time_added=now) for key in add))
     if any(has_taint(node, key, effect) for key in remove):
-        yield from _write(
-            client, node, lambda taints: tuple(t for t in taints if t.effect != effect or t.key not in remove)
-        )
-
-
-def no_execute_taints(node: Node) -> tuple[Taint, ...]:
-    """Return the taints for which pods have to leave the node."""
-    return tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
-
-
-def _with(taints: tuple[Taint, ...], new: list[Taint]) -> tuple[Taint, ...]:
-    replaced = {(taint.key, taint.effect) for taint in new}
-    return (*(taint for taint in taints if (taint.key, taint.effect) not in replaced), *new)
-
-
-def _write(client: Client, node: Node, change: Any) -> Any:
-    def apply(current: Node) -> Node:
-        taints = change(current.spec.taints)
-        if taints == current.spec.taints:
-            return current
-        return current.replaced(spec=current.spec.replaced(taints=taints))
-
-    _, error = yield call(client.patch, Node, None, node.name, apply, uid=node.metadata.uid)
-    raise_unless_gone(error)
+        yield from write(remove)
 
 
 Key = tuple[str, str, str | None]
@@ -124,7 +106,7 @@ class TaintEvictionController(Controller):
     # -- events -----------------------------------------------------------------------------------------------
 
     def _node_changed(self, node: Node) -> None:
-        taints = no_execute_taints(node)
+        taints = tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
         if not self._context.manages(node):
             # A trace that records node failures also records their effect on pods.
             taints = tuple(taint for taint in taints if taint.key not in (NOT_READY, UNREACHABLE))
@@ -153,7 +135,7 @@ class TaintEvictionController(Controller):
     def _pod_gone(self, pod: Pod) -> None:
         self._cancel((pod.namespace, pod.name, pod.metadata.uid))
 
-    # -- eviction deadlines ----- ------------------------------------------------------------------------------
+    # -- eviction deadlines ------------------------------------------------------------------------------------
 
     def sync_node(self, name: str) -> Steps:
         """Check the node's pods against its current taints."""
@@ -163,12 +145,10 @@ class TaintEvictionController(Controller):
     def _consider(self, pod: Pod, taints: Sequence[Taint]) -> None:
         key = (pod.namespace, pod.name, pod.metadata.uid)
         seconds = tolerated_for(taints, pod.spec.tolerations)
-        if seconds is None:
+        if not seconds:
             self._cancel(key)
-            return
-        if seconds == 0:
-            self._cancel(key)
-            self.queue.add(key)
+            if seconds == 0:
+                self.queue.add(key)
             return
         planned = self._evictions.get(key)
         since = self._kernel.now

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from math import inf
+
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.workqueue import Steps, if_found
 from ksched.objects.core.node import Node
 
 ANNOTATION = "node.alpha.kubernetes.io/ttl"
-_STEPS = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, None, 300))
+_STEPS = ((0, 100, 0), (90, 500, 15), (450, 1000, 30), (900, 2000, 60), (1800, inf, 300))
 """(fewest nodes, most nodes, seconds): the ranges overlap, so that a node more or less changes nothing."""
 
 
@@ -27,14 +29,11 @@ class TTLController(Controller):
     def _seconds(self) -> str:
         """Return the time for a cluster of this size."""
         nodes = len(self._nodes.store)
-        fewest, most, seconds = _STEPS[self._step]
-        while most is not None and nodes > most:
+        while nodes > _STEPS[self._step][1]:
             self._step += 1
-            fewest, most, seconds = _STEPS[self._step]
-        while nodes < fewest:
+        while nodes < _STEPS[self._step][0]:
             self._step -= 1
-            fewest, most, seconds = _STEPS[self._step]
-        return str(seconds)
+        return str(_STEPS[self._step][2])
 
     def sync(self, name: str) -> Steps:
         """Write the annotation."""

@@ -32,9 +32,6 @@ OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 CAPACITY = 1000
 """The most addresses one object holds."""
 
-_Address = tuple[EndpointAddress, bool]
-"""An address, and whether it is ready."""
-
 
 class _Port(NamedTuple):
     name: str | None
@@ -104,7 +101,8 @@ def _subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...
         grouped.setdefault(tuple(sorted(members.items())), []).append(port)
     built = []
     for key, ports in grouped.items():
-        found = sorted(((addresses[uid], is_ready) for uid, is_ready in key), key=_place)
+        # The key is ordered by uid, which therefore breaks ties.
+        found = sorted(((addresses[uid], is_ready) for uid, is_ready in key), key=lambda member: member[0].ip or "")
         ready = tuple(address for address, is_ready in found if is_ready)
         others = tuple(address for address, is_ready in found if not is_ready)
         offered = tuple(SubsetPort(**given(**port._asdict())) for port in ports if port.port)
@@ -118,12 +116,6 @@ def _ports(service: Service, pod: Pod) -> list[_Port]:
         return [_Port(None, None, None, None)]
     found = ((port, port_of(pod, port)) for port in service.spec.ports)
     return [_Port(port.name, number, port.protocol, port.app_protocol) for port, number in found if number is not None]
-
-
-def _place(member: _Address) -> tuple[str, str]:
-    address, _ = member
-    target = address.target_ref
-    return address.ip or "", (target.uid if target is not None else None) or ""
 
 
 def _address(service: Service, pod: Pod) -> EndpointAddress | None:

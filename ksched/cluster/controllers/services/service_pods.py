@@ -185,10 +185,8 @@ class OwnedSlices:
                 raise error
             uid = written.metadata.uid
             known = self._slices.setdefault(key, {})
-            if uid not in known or int(known[uid].metadata.resource_version or 0) < int(
-                written.metadata.resource_version
-            ):
-                self._written[uid] = int(written.metadata.resource_version)
+            if uid not in known or _revision(known[uid]) < _revision(written):
+                self._written[uid] = _revision(written)
                 known.setdefault(uid, written)
         for one in unwanted:
             yield from if_found(self._client.delete, EndpointSlice, one.namespace, one.name)

@@ -11,6 +11,7 @@ from math import ceil
 from typing import NamedTuple
 
 from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.nodes.taints import ready_status
 from ksched.cluster.controllers.services.service_pods import Key
 from ksched.objects import CPU
 from ksched.objects.core.networking import Endpoint, EndpointHints, EndpointSlice, ForZone, Service
@@ -45,13 +46,12 @@ class TopologyHints:
         self._context = context
         self._nodes = context.informer(Node)
         self._shares: dict[str, float] | None = None
-        self._is_stale = True
         self._given: dict[tuple[Key, str], Mapping[str, int] | int] = {}
         """By service and address family, how many endpoints each zone got; or of how many none got any."""
 
     def node_changed(self) -> list[Key]:
         """Return the services whose hints must be recomputed after a node change."""
-        self._is_stale = True
+        self._shares = None
         if not self._given:
             return []
         shares = self.shares()
@@ -64,12 +64,12 @@ class TopologyHints:
 
     def shares(self) -> dict[str, float]:
         """Return each zone's share of CPU; {} if it is unknown for a node or there is only one zone."""
-        if self._is_stale or self._shares is None:
-            self._is_stale, self._shares = False, _shares(filter(self._counts, self._nodes.list()))
+        if self._shares is None:
+            self._shares = _shares(filter(self._counts, self._nodes.list()))
         return self._shares
 
     def _counts(self, node: Node) -> bool:
-        ready = next((one.status for one in node.status.conditions if one.type == "Ready"), None)
+        ready = ready_status(node)
         is_ready = ready == "True" or (ready is None and not self._context.is_full_control_plane)
         return is_ready and not any(label in node.metadata.labels for label in _CONTROL_PLANE)
 
