@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.apps.deployment import new_replica_set
 from ksched.cluster.controllers.common.pods import controller_reference, is_finished, pod_from_template
-from ksched.cluster.controllers.common.workqueue import Call, Steps, Then, WorkQueue, in_batches
+from ksched.cluster.controllers.common.workqueue import Call, Steps, WorkQueue, in_batches
 from ksched.cluster.controllers.lifecycle.podgc import PERIOD
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects import Deployment, Pod, ReplicaSet, default
