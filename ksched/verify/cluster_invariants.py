@@ -247,13 +247,7 @@ def _reported_replicas(status: Any) -> tuple[int, int, int]:
 def jobs_end(record: Record) -> Broken:
     """Check that every Job is complete, unless one of its pods is unscheduled."""
     for job in record.now(Job):
-        waiting = [
-            p
-            for p in record.now(Pod)
-            if p.metadata.controller is not None
-            and p.metadata.controller.uid == job.metadata.uid
-            and not p.spec.node_name
-        ]
+        waiting = [pod for pod in record.now(Pod) if _is_of(job, pod) and not pod.spec.node_name]
         if finished_condition(job) is None and not waiting:
             yield f"Job {job.key} has not ended: {job.status.to_dict()}"
 
@@ -280,15 +274,16 @@ def _released(record: Record, job: Job) -> Iterator[tuple[int, str | None]]:
     None: it still ran, or was being deleted.
     """
     for history in record.lives(Pod):
-        owner = history[0].value.metadata.controller
-        if owner is not None and owner.uid == job.metadata.uid:
+        if _is_of(job, history[0].value):
             for before, after in pairwise(history):
-                if is_tracked(before.value) and (after.value is None or not is_tracked(after.value)):
-                    phase, is_terminating = (
-                        before.value.status.phase,
-                        before.value.metadata.deletion_timestamp is not None,
-                    )
-                    yield after.revision, phase if phase in FINISHED and not is_terminating else None
+                pod = before.value
+                if is_tracked(pod) and (after.value is None or not is_tracked(after.value)):
+                    has_ended = pod.status.phase in FINISHED and pod.metadata.deletion_timestamp is None
+                    yield after.revision, pod.status.phase if has_ended else None
+
+
+def _is_of(job: Job, pod: Pod) -> bool:
+    return pod.metadata.controller is not None and pod.metadata.controller.uid == job.metadata.uid
 
 
 INVARIANTS: tuple[Invariant, ...] = (

@@ -134,22 +134,19 @@ def draw_options(rng: np.random.Generator) -> ClusterOptions:
 
 def play(seed: int, counts: Counter[str] | None = None) -> Record:
     """Run the fault and recovery periods and return the record; write statistics to ``counts``."""
-    spy = ComponentSpy()
-    with spy.noted():
-        return _play(seed, spy, Counter() if counts is None else counts)
-
-
-def _play(seed: int, spy: ComponentSpy, counts: Counter[str]) -> Record:
+    counts = Counter() if counts is None else counts
     streams = Streams(seed)
     options = draw_options(streams.generator("swarm/options"))
     drawn = draw_faults(streams.generator("swarm/faults"), options.etcd.members, _FAULT_PERIOD)
-    cluster = AssembledCluster(Setup(options.model_copy(update={"faults": drawn}), load_configuration({}), seed))
-    record = Record(cluster, spy)
-    users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
-    cluster.populate(Source(()))
-    cluster.run(_FAULT_PERIOD)
-    users.end()
-    cluster.run(_FAULT_PERIOD + _SETTLING)
+    spy = ComponentSpy()
+    with spy.noted():
+        cluster = AssembledCluster(Setup(options.model_copy(update={"faults": drawn}), load_configuration({}), seed))
+        record = Record(cluster, spy)
+        users = Users(cluster, record, streams.generator("swarm/users"), SECOND)
+        cluster.populate(Source(()))
+        cluster.run(_FAULT_PERIOD)
+        users.end()
+        cluster.run(_FAULT_PERIOD + _SETTLING)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         counts["faults"] = len(faults.injector.records)
     counts["requests"] = users.requests

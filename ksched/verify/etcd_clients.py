@@ -37,7 +37,7 @@ _THINKING_TIME = 25 * MILLISECOND
 class ClientCall:
     """One request. ``call`` and ``end`` are logical times; ``end`` None: the outcome is not known.
 
-    ``request`` is in the terms of ``linearizability.Register``, with the key first; ``op`` is what etcd was sent.
+    ``request`` is in the terms of ``linearizability.Operation``, with the key first; ``op`` is what etcd was sent.
     """
 
     call: int
@@ -159,13 +159,11 @@ class Clients:
     def _submit(self, client: int, request: tuple[Any, ...], op: Any, member: int | None, local: bool) -> None:
         call = ClientCall(next(self._logical_clock), request, op, local)
         self.calls.append(call)
-        waiting = True
+        impatience = self._kernel.call_later(_TIMEOUT, self._think, client)
 
         def answer(response: Any, error: EtcdError | None) -> None:
-            nonlocal waiting
-            if not waiting:
+            if not impatience.pending:
                 return
-            waiting = False
             impatience.cancel()
             if error is None:
                 call.answered(next(self._logical_clock), response)
@@ -173,12 +171,6 @@ class Clients:
                     self._seen[client][request[0]] = call.result
             self._think(client)
 
-        def give_up() -> None:
-            nonlocal waiting
-            waiting = False
-            self._think(client)
-
-        impatience = self._kernel.call_later(_TIMEOUT, give_up)
         self._etcd.submit(op, answer, member=member, serializable=local)
 
 

@@ -35,15 +35,10 @@ class FaultInjector:
     def end(self) -> None:
         """Repair all faults and stop injecting new ones."""
         self._active = False
-        self.mend()
-
-    def mend(self) -> None:
-        """Repair all faults."""
-        etcd = self._etcd
-        etcd.heal()
-        for member in list(etcd.group.members):
-            etcd.resume(member)
-            etcd.restart(member)
+        self._etcd.heal()
+        for member in list(self._etcd.group.members):
+            self._etcd.resume(member)
+            self._etcd.restart(member)
 
     def role_changed(self, member: Member, state: SoftState) -> None:
         if not self._active or state.role is Role.PRE_CANDIDATE:

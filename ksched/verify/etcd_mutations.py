@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
+from functools import partialmethod
 from typing import Annotated, Any, NamedTuple
 from unittest.mock import patch
 
@@ -37,7 +38,7 @@ class Mutation(NamedTuple):
     mistake: str
     owner: Any
     name: str
-    by: Callable[..., Any]
+    by: Any
 
     def applied(self) -> AbstractContextManager[Any]:
         """Apply the mutation within a context."""
@@ -55,10 +56,6 @@ def forget_vote(self: Wal) -> Recovered:
 def vote_again(raft: Raft, m: Message) -> None:
     raft.vote = raft.lead = 0
     _handle_vote(raft, m)
-
-
-def any_log_is_up_to_date(self: RaftLog, index: int, term: int) -> bool:
-    return True
 
 
 # -- the log --------------------------------------------------------------------------------------------------
@@ -127,24 +124,15 @@ def promote_without_time(self: Lessor, ttls: dict[int, int], extend: int) -> Non
 # -- watches --------------------------------------------------------------------------------------------------
 
 
-def resume_late(self: WatchHandle, batch: WatchBatch) -> None:
+def resume_off(self: WatchHandle, batch: WatchBatch, by: int) -> None:
     _receive(self, batch)
-    self._received += 1
-
-
-def resume_early(self: WatchHandle, batch: WatchBatch) -> None:
-    _receive(self, batch)
-    self._received -= 1
-
-
-def stay_in_old_state(self: Etcd, member: Member) -> None:
-    pass
+    self._received += by
 
 
 MUTATIONS = (
     Mutation("the vote is not found again after a crash", Wal, "recover", forget_vote),
     Mutation("a member votes for everybody in one term", election, "handle_vote_request", vote_again),
-    Mutation("a member votes for a candidate with a shorter log", RaftLog, "is_up_to_date", any_log_is_up_to_date),
+    Mutation("a member votes for a candidate with a shorter log", RaftLog, "is_up_to_date", lambda *args: True),
     Mutation("entries of earlier terms are committed by counting", RaftLog, "maybe_commit", commit_by_counting),
     Mutation("the term of the entry before is not compared", RaftLog, "maybe_append", ignore_previous_term),
     Mutation(
@@ -157,9 +145,9 @@ MUTATIONS = (
     Mutation("an entry is applied twice", Member, "_apply", apply_twice),
     Mutation("a snapshot moves the log and not the state", Member, "_restore", keep_old_state),
     Mutation("a new leader gives leases no time", Lessor, "promote", promote_without_time),
-    Mutation("a watch resumes one revision late", WatchHandle, "_receive", resume_late),
-    Mutation("a watch resumes one revision early", WatchHandle, "_receive", resume_early),
-    Mutation("a watch stays in the state a snapshot replaced", Etcd, "_restored", stay_in_old_state),
+    Mutation("a watch resumes one revision late", WatchHandle, "_receive", partialmethod(resume_off, by=1)),
+    Mutation("a watch resumes one revision early", WatchHandle, "_receive", partialmethod(resume_off, by=-1)),
+    Mutation("a watch stays in the state a snapshot replaced", Etcd, "_restored", lambda *args: None),
 )
 
 
@@ -174,7 +162,7 @@ def hunt(mutation: Mutation, seeds: range) -> Caught:
     """Run seeds with the mistake until one finds it; then the scenarios, if none did."""
     with mutation.applied():
         for number, seed in enumerate(seeds, 1):
-            violation = _broken(_swarm, seed)
+            violation = _broken(lambda seed: run(seed).violation, seed)
             if violation is not None:
                 return Caught(f"swarm after {number} seeds", violation.check)
         for scenario in SCENARIOS:
@@ -182,10 +170,6 @@ def hunt(mutation: Mutation, seeds: range) -> Caught:
             if violation is not None:
                 return Caught(scenario.claim, violation.check)
     return Caught(None, None)
-
-
-def _swarm(seed: int) -> Violation | None:
-    return run(seed).violation
 
 
 def _broken(find: Callable[..., Violation | None], history: Any) -> Violation | None:

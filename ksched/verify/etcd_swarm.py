@@ -12,7 +12,6 @@ deliver all events, once, in order, across failures. And that a cluster whose fa
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
 from collections.abc import Iterable
 from functools import partial
 from typing import Annotated
@@ -33,7 +32,7 @@ from ksched.sim.streams import Streams
 from ksched.verify.etcd_clients import KEYS, ClientCall, Clients, Watched
 from ksched.verify.etcd_faults import FaultInjector
 from ksched.verify.etcd_invariants import Invariants
-from ksched.verify.linearizability import Register, is_linearizable
+from ksched.verify.linearizability import is_linearizable
 from ksched.verify.swarm import Outcome, Violation, run_and_report, violation_of
 
 _FAULT_PERIOD = 3 * SECOND
@@ -44,13 +43,7 @@ _CLIENTS = 4
 def run(seed: int) -> Outcome:
     """Run and check one history with faults."""
     outcome = Outcome(seed)
-
-    def history() -> None:
-        execution = _History(seed, outcome.counts)
-        execution.play()
-        outcome.digest = execution.digest()
-
-    outcome.violation = violation_of(history)
+    outcome.violation = violation_of(partial(_play, outcome))
     return outcome
 
 
@@ -71,46 +64,34 @@ def draw_config(rng: np.random.Generator) -> EtcdConfig:
     )
 
 
-class _History:
-    def __init__(self, seed: int, counts: Counter[str]) -> None:
-        streams = Streams(seed)
-        self.counts = counts
-        self.kernel = Kernel()
-        self.etcd = Etcd(self.kernel, streams, draw_config(streams.generator("swarm/config")))
-        self.invariants = Invariants(self.kernel)
-        self.etcd.group.observers.append(self.invariants)
-        self.clients = Clients(self.kernel, self.etcd, streams.generator("swarm/clients"), _CLIENTS)
-        self.injector = FaultInjector(self.kernel, self.etcd, streams.generator("swarm/faults"), 120 * MILLISECOND)
-
-    def play(self) -> None:
-        """Run the fault and recovery periods and check the result."""
-        kernel, etcd = self.kernel, self.etcd
-        while kernel.now < _FAULT_PERIOD:
-            kernel.run(kernel.now + 200 * MILLISECOND)
-            self.invariants.check_logs(etcd.group.members.values())
-            self.invariants.check_states(etcd.group.members.values())
-        self.clients.active = False
-        self.injector.end()
-        kernel.run(_FAULT_PERIOD + _RECOVERY)
-        before = len(self.clients.calls)
-        self.clients.read_all()
-        kernel.run(_FAULT_PERIOD + _RECOVERY + SECOND)
-        if any(call.end is None for call in self.clients.calls[before:]):
-            raise Violation("recovery", "the cluster does not serve although nothing is wrong with it any more")
-        self._count()
-        check_end(etcd, self.invariants, self.clients.calls, self.clients.watched)
-
-    def digest(self) -> str:
-        seen = repr((self.clients.calls, self.clients.watched))
-        return hashlib.blake2b(seen.encode(), digest_size=16).hexdigest()
-
-    def _count(self) -> None:
-        self.counts["faults"] = self.injector.events
-        self.counts["elections"] = self.invariants.elections
-        self.counts["entries"] = len(self.invariants.entries)
-        self.counts["requests"] = len(self.clients.calls)
-        self.counts["unanswered"] = sum(call.end is None for call in self.clients.calls)
-        self.counts["watch batches"] = sum(len(watched.batches) for watched in self.clients.watched)
+def _play(outcome: Outcome) -> None:
+    """Run the fault and recovery periods, check the result, and fill in the statistics and the digest."""
+    kernel, streams = Kernel(), Streams(outcome.seed)
+    etcd = Etcd(kernel, streams, draw_config(streams.generator("swarm/config")))
+    invariants = Invariants(kernel)
+    etcd.group.observers.append(invariants)
+    clients = Clients(kernel, etcd, streams.generator("swarm/clients"), _CLIENTS)
+    injector = FaultInjector(kernel, etcd, streams.generator("swarm/faults"), 120 * MILLISECOND)
+    while kernel.now < _FAULT_PERIOD:
+        kernel.run(kernel.now + 200 * MILLISECOND)
+        invariants.check_logs(etcd.group.members.values())
+        invariants.check_states(etcd.group.members.values())
+    clients.active = False
+    injector.end()
+    kernel.run(_FAULT_PERIOD + _RECOVERY)
+    before = len(clients.calls)
+    clients.read_all()
+    kernel.run(_FAULT_PERIOD + _RECOVERY + SECOND)
+    if any(call.end is None for call in clients.calls[before:]):
+        raise Violation("recovery", "the cluster does not serve although nothing is wrong with it any more")
+    outcome.counts["faults"] = injector.events
+    outcome.counts["elections"] = invariants.elections
+    outcome.counts["entries"] = len(invariants.entries)
+    outcome.counts["requests"] = len(clients.calls)
+    outcome.counts["unanswered"] = sum(call.end is None for call in clients.calls)
+    outcome.counts["watch batches"] = sum(len(watched.batches) for watched in clients.watched)
+    check_end(etcd, invariants, clients.calls, clients.watched)
+    outcome.digest = hashlib.blake2b(repr((clients.calls, clients.watched)).encode(), digest_size=16).hexdigest()
 
 
 def check_end(etcd: Etcd, invariants: Invariants, calls: list[ClientCall], watched: list[Watched]) -> None:
@@ -127,7 +108,7 @@ def check_end(etcd: Etcd, invariants: Invariants, calls: list[ClientCall], watch
     for key in KEYS:
         own = [one for one in calls if one.request[0] == key and not one.local]
         operations = [one.operation() for one in own if one.end is not None or id(one.op) in done]
-        if not is_linearizable(operations, Register()):
+        if not is_linearizable(operations):
             raise Violation("linearizability", f"no order of the requests for {key!r} explains their answers")
     truth = _Oracle(entries)
     for one in calls:

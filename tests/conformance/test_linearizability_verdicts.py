@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from ksched.verify.linearizability import Operation, Register, is_linearizable
+from ksched.verify.linearizability import Operation, is_linearizable
 
 _LINE = re.compile(r"\S+\s+jepsen\.util - (\d+)\s+:(\w+)\s+:(\w+)\s+(.*)")
 _DATA = os.environ.get("KSCHED_DATA")
@@ -65,4 +65,4 @@ def verdicts() -> dict[str, bool]:
 def test_the_verdict_is_the_published_one(log: str, linearizable: bool) -> None:
     history = jepsen_history((_FOLDER / log).read_text())
     assert len(history) > 50
-    assert is_linearizable(history, Register()) is linearizable
+    assert is_linearizable(history) is linearizable

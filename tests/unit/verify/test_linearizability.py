@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.verify.linearizability import Operation, Register, is_linearizable
+from ksched.verify.linearizability import Operation, is_linearizable
 
 READ = ("read",)
 
@@ -12,7 +12,7 @@ def write(value: int) -> tuple[str, int]:
 
 
 def linearizable(*history: Operation) -> bool:
-    return is_linearizable(history, Register())
+    return is_linearizable(history)
 
 
 def test_a_read_sees_the_last_write() -> None:
