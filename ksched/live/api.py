@@ -18,14 +18,13 @@ from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.common.times import format_timestamp
-from ksched.live.clock import RealClock
+from ksched.live.clock import RealKernel
 from ksched.live.connection import JSON, MERGE_PATCH, Backoff, Connection, Unreachable
 from ksched.live.diagnostics import describe
 from ksched.live.parsing import Parser
 from ksched.live.watches import Source, Watches, key_of, path_of
 from ksched.objects import KubeObject, Pod
 from ksched.objects.machinery.meta import Condition, condition_of
-from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
 
 K = TypeVar("K", bound=KubeObject)
@@ -41,14 +40,13 @@ class RemoteApi(Watches):
     def __init__(
         self,
         connection: Connection,
-        clock: RealClock,
-        kernel: Kernel,
+        kernel: RealKernel,
         tasks: asyncio.TaskGroup,
         parser: Parser,
         warn: Callable[[str], object],
     ) -> None:
-        super().__init__(connection, clock, tasks, parser, warn)
-        self.kernel, self.streams, self.config = kernel, Streams(0), ApiServerConfig()
+        super().__init__(connection, kernel, tasks, parser, warn)
+        self.streams, self.config = Streams(0), ApiServerConfig()
         self.load = None
         self._slots = asyncio.Semaphore(_WRITES_AT_ONCE)
         self._condition_slots = asyncio.Semaphore(_WRITES_AT_ONCE)
@@ -128,19 +126,16 @@ class RemoteApi(Watches):
                     refused = internal(describe(error))
                 finally:
                     self._in_flight.remove(task)
-            self._clock.call(then, result, refused)
+            self.kernel.call(then, result, refused)
 
         task = self._tasks.create_task(write())
-
-    async def _request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> Any:
-        return await self._connection.request(method, path, None, body, content_type)
 
     async def _until_answered(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> Any:
         """Repeat a request that has a precondition or no effect, for as long as its outcome is unknown."""
         backoff = Backoff()
         while True:
             try:
-                return await self._request(method, path, body, content_type)
+                return await self._connection.request(method, path, None, body, content_type)
             except Unreachable:
                 await backoff.wait()
 
@@ -160,7 +155,7 @@ class RemoteApi(Watches):
         backoff = Backoff()
         while True:
             try:
-                pod = await self._request("GET", path)
+                pod = await self._connection.request("GET", path)
                 return bool(pod["metadata"]["uid"] == wanted.uid and pod["spec"].get("nodeName") == wanted.node)
             except ApiError as error:
                 if error.is_not_found:
@@ -170,7 +165,7 @@ class RemoteApi(Watches):
             await backoff.wait()
 
     async def _put(self, method: str, path: str, obj: K) -> K:
-        return self._parsed(type(obj), await self._request(method, path, obj.to_dict()))
+        return self._parsed(type(obj), await self._connection.request(method, path, body=obj.to_dict()))
 
     async def _patch(
         self,

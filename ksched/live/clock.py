@@ -23,6 +23,7 @@ class RealKernel(Kernel):
     def __init__(self) -> None:
         super().__init__()
         self._began = time.monotonic_ns()
+        self._news = asyncio.Event()
 
     def real_time(self) -> int:
         """Return the time that has really passed (ns). ``now`` is that of the latest event."""
@@ -34,29 +35,21 @@ class RealKernel(Kernel):
             max(time, self.real_time()) if priority == SCHEDULE else time, fn, *args, priority=priority
         )
 
-
-class RealClock:
-    """Moves ``kernel``. Whatever comes from outside is handed in with :meth:`call`.
-
-    The kernel may stop itself after an event that took long: other tasks, such as the renewal of a lease, have their
-    turn then.
-    """
-
-    def __init__(self, kernel: RealKernel) -> None:
-        self._kernel = kernel
-        self._news = asyncio.Event()
-
     def call(self, function: Callable[..., object], *args: Any) -> None:
-        """Call ``function(*args)`` now, and let happen what follows from it."""
+        """Hand in something from outside: call ``function(*args)`` now, and let happen what follows from it."""
         self._catch_up()
         function(*args)
         self._news.set()
 
-    async def run(self) -> None:
-        """Let time pass, for ever."""
+    async def run_forever(self) -> None:
+        """Let time pass.
+
+        The kernel may stop itself after an event that took long: other tasks, such as the renewal of a lease, have
+        their turn then.
+        """
         while True:
             self._news.clear()
-            self._kernel.drain(until=self._kernel.real_time())
+            self.drain(until=self.real_time())
             wait_s = self._catch_up()
             if wait_s == 0:
                 await asyncio.sleep(0)
@@ -67,10 +60,10 @@ class RealClock:
 
     def _catch_up(self) -> float | None:
         """Set the kernel's time to now, or to that of an event still to come by now; seconds until the next event."""
-        now, upcoming = self._kernel.real_time(), self._kernel.next_time()
+        now, upcoming = self.real_time(), self.next_time()
         if upcoming is not None and upcoming <= now:
             return 0
-        self._kernel.now = max(self._kernel.now, now)
+        self.now = max(self.now, now)
         return None if upcoming is None else (upcoming - now) / SECOND
 
 

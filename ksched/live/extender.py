@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import numpy as np
@@ -47,39 +47,22 @@ _NOBODY = ""
 _LEFT_OUT = Status.unschedulable("left out by PreFilter", resolvable=False)
 
 
-class Nodes(Protocol):
-    """A source of nodes for the policy."""
-
-    def framework(self, sent: Iterable[Node]) -> Framework:
-        """Return a framework over the nodes; ``sent`` are those in the request, none where it has names only."""
+Nodes = Callable[[Iterable[Node]], Framework]
+"""Returns a framework over the policy's nodes, given those in the request: none where it has names only."""
 
 
-class Sent:
-    """The nodes that kube-scheduler sends along. Nothing is known of the pods on them."""
-
-    def __init__(self, profile: Profile) -> None:
-        self._profile = profile
-
-    def framework(self, sent: Iterable[Node]) -> Framework:
-        """Build a new framework, since the nodes may differ between requests."""
-        table = node_table(self._profile.features)
-        for node in sent:
-            table.add_node(node)
-        return Framework(self._profile, table)
+def sent_nodes(profile: Profile, sent: Iterable[Node]) -> Framework:
+    """Build a new framework over the nodes that kube-scheduler sends along. Nothing is known of the pods on them."""
+    table = node_table(profile.features)
+    for node in sent:
+        table.add_node(node)
+    return Framework(profile, table)
 
 
-class Watched:
-    """The nodes of a cluster that is watched. ``current()`` returns None while it is being listed."""
-
-    def __init__(self, current: Callable[[], Framework | None]) -> None:
-        self._current = current
-
-    def framework(self, sent: Iterable[Node]) -> Framework:
-        """Return the shared framework."""
-        framework = self._current()
-        if framework is None:
-            raise KschedError("the extender is listing the cluster")
-        return framework
+def _watched_nodes(live: LiveScheduler, sent: Iterable[Node]) -> Framework:
+    if live.current is None:
+        raise KschedError("the extender is listing the cluster")
+    return live.current.frameworks[_NOBODY]
 
 
 class _Args(NamedTuple):
@@ -183,7 +166,7 @@ class Extender:
         pod = self._parser.parse(Pod, args.pod)
         if pod is None or UNUSABLE in pod.metadata.annotations:
             raise KschedError("the pod cannot be parsed" if pod is None else pod.metadata.annotations[UNUSABLE])
-        framework = self._nodes.framework(filter(None, (self._parser.parse(Node, one) for one in args.documents)))
+        framework = self._nodes(filter(None, (self._parser.parse(Node, one) for one in args.documents)))
         index = framework.table.index
         rows = np.array(sorted(index[name] for name in args.names if name in index), dtype=np.intp)
         view = PodView(pod)
@@ -278,13 +261,13 @@ async def serve(
             nodes: Nodes
             background: Callable[[], Coroutine[Any, Any, None]]
             if kubeconfig is None:
-                nodes, background = Sent(configure(None).profiles[0]), free_memory
+                nodes, background = partial(sent_nodes, configure(None).profiles[0]), free_memory
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))
                 profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
                 live = LiveScheduler(connection, replace(configuration, profiles=(profile,)), warn, writes=False)
-                nodes, background = Watched(partial(_framework_of, live)), live.run
+                nodes, background = partial(_watched_nodes, live), live.run
             task = (await stack.enter_async_context(asyncio.TaskGroup())).create_task(background())
             while kubeconfig is not None and live.current is None:
                 await asyncio.sleep(_MOMENT_S)
@@ -293,7 +276,3 @@ async def serve(
             config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1)
             await uvicorn.Server(config).serve(sockets=[listening])
             task.cancel()
-
-
-def _framework_of(live: LiveScheduler) -> Framework | None:
-    return None if live.current is None else live.current.frameworks[_NOBODY]

@@ -11,6 +11,7 @@ import socket
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -47,25 +48,21 @@ class Leadership:
         renewed = time.monotonic()
         while True:
             await asyncio.sleep(RETRY_S)
-            try:
+            with suppress(TimeoutError):
                 async with asyncio.timeout(max(renewed + RENEW_DEADLINE_S - time.monotonic(), 0)):
                     if await self._try():
                         renewed = time.monotonic()
-            except TimeoutError:
-                pass
             if time.monotonic() - renewed >= RENEW_DEADLINE_S:
                 raise KschedError(f"lost the lease {self.key}: another instance may be the leader now")
 
     async def release(self) -> None:
         """Let the next one take over at once."""
-        try:
+        with suppress(ApiError):
             lease = await self._connection.request("GET", f"{self._leases}/{self._name}")
             if lease["spec"].get("holderIdentity") == self.identity:
                 now = micro_time(time.time())
                 times = {"leaseDurationSeconds": 1, "acquireTime": now, "renewTime": now}
                 await self._put(lease, {**lease["spec"], **times, "holderIdentity": ""})
-        except ApiError:
-            return
 
     async def _try(self) -> bool:
         """Take or renew the Lease; False if another holds it, or the api-server does not let us."""

@@ -55,11 +55,11 @@ class Rehearsal(RemoteApi):
 
     def create(self, obj: KubeObject, then: Then) -> None:
         """Skip the creation."""
-        self._clock.call(then, obj, None)
+        self.kernel.call(then, obj, None)
 
     def update(self, obj: KubeObject, then: Then) -> None:
         """Skip the update."""
-        self._clock.call(then, obj, None)
+        self.kernel.call(then, obj, None)
 
     def patch(
         self,
@@ -74,7 +74,7 @@ class Rehearsal(RemoteApi):
         """Patch the pod in the scheduler's view."""
         if cls is Pod and uid is not None:
             self._pretend(uid, f"{namespace}/{name}", subresource or "", cast(Change, change))
-        self._clock.call(then, None, None)
+        self.kernel.call(then, None, None)
 
     def bind(self, namespace: str, name: str, wanted: Assignment, then: Then) -> None:
         """Bind the pod in the scheduler's view."""
@@ -83,7 +83,7 @@ class Rehearsal(RemoteApi):
             return pod if pod.spec.node_name else pod.replaced(spec=pod.spec.replaced(node_name=wanted.node))
 
         self._pretend(wanted.uid or "", f"{namespace}/{name}", "binding", bound)
-        self._clock.call(then, None, None)
+        self.kernel.call(then, None, None)
 
     def delete(
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
@@ -92,12 +92,12 @@ class Rehearsal(RemoteApi):
         pod = self._last[_PODS].pop(f"{namespace}/{name}", None) if cls is Pod else None
         if isinstance(pod, Pod):
             self._evicted.add(pod.metadata.uid or "")
-            self._clock.call(self._send, WatchEvent(DELETED, pod))
-        self._clock.call(then, None, None)
+            self.kernel.call(self._send, WatchEvent(DELETED, pod))
+        self.kernel.call(then, None, None)
 
     def _pretend(self, uid: str, key: str, part: str, change: Change) -> None:
         pod = self._last[_PODS].get(key)
         if isinstance(pod, Pod) and pod.metadata.uid == uid:
             self._changes.setdefault(uid, {})[part] = change
             self._last[_PODS][key] = changed = change(pod)
-            self._clock.call(self._send, WatchEvent(MODIFIED, changed))
+            self.kernel.call(self._send, WatchEvent(MODIFIED, changed))

@@ -26,7 +26,7 @@ from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
 from ksched.framework.kubernetes.version import known_versions
 from ksched.live.api import RemoteApi
-from ksched.live.clock import RealClock, RealKernel
+from ksched.live.clock import RealKernel
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
@@ -112,8 +112,10 @@ async def schedule(
     Without a ``lease`` nothing is written to the cluster. ``log`` is called with a line about each decision, ``warn``
     with one about everything that is in the way.
     """
+    task = asyncio.current_task()
+    assert task is not None
     with suppress(NotImplementedError):  # on Windows
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, _end, asyncio.current_task())
+        task.get_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     with first_error():
         async with Connection(kubeconfig, warn) as connection:
             configuration = configure(nearest_version(await connection.version()))
@@ -193,12 +195,11 @@ class LiveScheduler:
 
     async def _run_once(self, tasks: asyncio.TaskGroup) -> None:
         kernel = RealKernel()
-        clock = RealClock(kernel)
-        api = self._api_type(self._connection, clock, kernel, tasks, self._parser, self._warn)
+        api = self._api_type(self._connection, kernel, tasks, self._parser, self._warn)
         self._scheduler = scheduler = self._build(kernel, api)
         tasks.create_task(free_memory(_frameworks(scheduler)))
         try:
-            await clock.run()
+            await kernel.run_forever()
         except Exception as error:
             place = traceback.extract_tb(error.__traceback__)[-1]
             self._warn(f"rebuilding the scheduler after {describe(error)} ({Path(place.filename).name}:{place.lineno})")
@@ -248,19 +249,14 @@ async def free_memory(frameworks: Sequence[RecoveringFramework] = ()) -> None:
     blocks = 0
     while True:
         await asyncio.sleep(CLEAR_CACHES_S)
-        clear_caches()
+        forget_results()
+        clear_memos()
+        text_key.cache_clear()
         for framework in frameworks:
             framework.clear_cache()
         if sys.getallocatedblocks() >= _COLLECT_AT_GROWTH * blocks:
             gc.collect()
             blocks = sys.getallocatedblocks()
-
-
-def clear_caches() -> None:
-    """Clear the process's caches of results by object or by name."""
-    forget_results()
-    clear_memos()
-    text_key.cache_clear()
 
 
 def _without_pre_bind(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
@@ -286,8 +282,3 @@ def first_error() -> Iterator[None]:
         while isinstance(error, BaseExceptionGroup):
             error = error.exceptions[0]
         raise error from (None if isinstance(error, KschedError) else group)
-
-
-def _end(task: asyncio.Task[None] | None) -> None:
-    if task is not None:
-        task.cancel()

@@ -14,7 +14,7 @@ from ksched.cluster.apiserver.errors import ApiError, Then, gone
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.server import ObjectList
 from ksched.cluster.scheduler.api_port import NOT_FINISHED
-from ksched.live.clock import RealClock
+from ksched.live.clock import RealKernel
 from ksched.live.connection import Backoff, Connection, Unreachable, refusal
 from ksched.live.parsing import Parser
 from ksched.objects import KubeObject, Node, Pod
@@ -48,18 +48,18 @@ class Source(NamedTuple):
 
 
 class Watches:
-    """Reads over ``connection`` in ``tasks``, and answers through ``clock``. ``warn`` receives what cannot be read."""
+    """Reads over ``connection`` in ``tasks``, and answers through ``kernel``. ``warn`` receives what cannot be read."""
 
     def __init__(
         self,
         connection: Connection,
-        clock: RealClock,
+        kernel: RealKernel,
         tasks: asyncio.TaskGroup,
         parser: Parser,
         warn: Callable[[str], object],
     ) -> None:
         self._connection = connection
-        self._clock = clock
+        self.kernel = kernel
         self._tasks = tasks
         self._parser = parser
         self._warn = warn
@@ -80,7 +80,7 @@ class Watches:
         pending, self._pending_lists = self._pending_lists, []
         found = await asyncio.gather(*(self._list(source) for source, _ in pending))
         for (_, then), listed in zip(pending, found, strict=True):
-            self._clock.call(then, listed, None)
+            self.kernel.call(then, listed, None)
 
     async def _list(self, source: Source) -> ObjectList:
         """List until it succeeds. A kind other than pods and nodes that was never readable counts as empty."""
@@ -145,7 +145,7 @@ class Watches:
             with suppress(ApiError):
                 await self._connection.request("GET", path_of(source.cls), {"limit": 1})
                 self._warn(f"{source.cls.PLURAL} can be read now")
-                self._clock.call(send, WatchEvent(ERROR, gone(0, 0)))
+                self.kernel.call(send, WatchEvent(ERROR, gone(0, 0)))
                 return
 
     async def _follow(self, source: Source, revision: str, send: Send) -> None:
@@ -163,26 +163,26 @@ class Watches:
                             self._received(source, event, send)
             except Unreachable:
                 if was_cut:  # the scheduler pauses until it has listed again
-                    self._clock.call(send, WatchEvent(ERROR, outages.Unreachable()))
+                    self.kernel.call(send, WatchEvent(ERROR, outages.Unreachable()))
                     return
                 was_cut = True
             except ApiError as error:
                 if error.code != 410:
                     self._warn(f"cannot watch {source.cls.PLURAL}, listing them instead: {error.message}")
                     await asyncio.sleep(_REFUSED_PAUSE_S)
-                self._clock.call(send, WatchEvent(ERROR, outages.Unreachable() if was_cut else error))
+                self.kernel.call(send, WatchEvent(ERROR, outages.Unreachable() if was_cut else error))
                 return
             await backoff.wait()
 
     def _received(self, source: Source, event: Mapping[str, Any], send: Send) -> None:
         obj, meta = self._read(source, event["object"]), event["object"]["metadata"]
         if obj is not None and event["type"] != DELETED:
-            self._clock.call(send, WatchEvent(event["type"], obj))
+            self.kernel.call(send, WatchEvent(event["type"], obj))
             return
         # An object that is left out from now on must not stay in the cache in its old form.
         last = self._last[source].pop(key_of(source.cls, meta.get("namespace"), meta["name"]), None)
         if last is not None:
-            self._clock.call(send, WatchEvent(DELETED, last))
+            self.kernel.call(send, WatchEvent(DELETED, last))
         if event["type"] == DELETED:
             self._deleted(source, meta.get("uid", ""))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -10,7 +11,7 @@ import pytest
 from ksched.framework import Framework, load_configuration
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
-from ksched.live.extender import Extender, Sent, Watched, caller, ranked
+from ksched.live.extender import Extender, caller, ranked, sent_nodes
 from ksched.tables import PodView
 from ksched.testing import make_node, make_pod
 
@@ -44,14 +45,14 @@ def asking(profile: Profile, *, by_name: bool) -> Framework:
 def test_it_chooses_as_the_policy_would_among_watched_nodes() -> None:
     kube_scheduler = asking(LEAST_ALLOCATED, by_name=True)
     policys = Framework(LEAST_ALLOCATED, kube_scheduler.table)
-    ASKED["extender"] = Extender(Watched(lambda: policys))
+    ASKED["extender"] = Extender(lambda sent: policys)
     pod = PodView(make_pod("new", cpu=1))
     assert kube_scheduler.schedule(pod).node == policys.schedule(pod).node == "n2"
 
 
 def test_nodes_that_are_sent_along_are_empty() -> None:
     kube_scheduler = asking(LEAST_ALLOCATED, by_name=False)
-    ASKED["extender"] = Extender(Sent(LEAST_ALLOCATED))
+    ASKED["extender"] = Extender(partial(sent_nodes, LEAST_ALLOCATED))
     assert kube_scheduler.schedule(PodView(make_pod("new", cpu=1))).tied == 4
 
 
@@ -59,7 +60,7 @@ def test_it_says_why_nodes_are_left_out_and_whether_room_would_help() -> None:
     profile = policy({"filter": [{"name": "NodeAffinity"}, {"name": "NodeResourcesFit"}]})
     nodes = asking(profile, by_name=True).table
     nodes.add_pod(PodView(make_pod("large", cpu=2)), "n3")
-    extender = Extender(Watched(lambda: Framework(profile, nodes)))
+    extender = Extender(lambda sent: Framework(profile, nodes))
     pod = make_pod("new", cpu=2, node_selector={"zone": "b"})
     said = extender.filter({"Pod": pod.to_dict(), "Nodes": None, "NodeNames": ["n0", "n1", "n3", "n9"]})
     assert said["NodeNames"] == ["n1"]
@@ -91,7 +92,10 @@ class Picky:
 def picky_call(**pod: Any) -> tuple[Extender, dict[str, Any]]:
     only = [{"name": f"{__name__}:Picky"}]
     nodes = {"items": [make_node(name).to_dict() for name in ("n0", "n1")]}
-    return Extender(Sent(policy({"filter": only, "score": only}))), {"Pod": make_pod(**pod).to_dict(), "Nodes": nodes}
+    return Extender(partial(sent_nodes, policy({"filter": only, "score": only}))), {
+        "Pod": make_pod(**pod).to_dict(),
+        "Nodes": nodes,
+    }
 
 
 def test_pods_of_other_profiles_pass_unscored() -> None:
