@@ -167,14 +167,11 @@ class Kernel:
         """Time of the next call in ns, or None when nothing is left to do."""
         if self._soon:
             return self.now
-        self._drop_cancelled()
-        return self._heap[0][0] if self._heap else None
-
-    def _drop_cancelled(self) -> None:
         heap = self._heap
         while heap and heap[0][3].fn is None:
             heappop(heap)
             self._cancelled -= 1
+        return heap[0][0] if heap else None
 
     def _note_cancelled(self, timer: Timer) -> None:
         self._cancelled += 1

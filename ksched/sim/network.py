@@ -10,6 +10,7 @@ new endpoint, or more traffic on one link, shifts no draw on another; and what c
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import permutations, product
 from typing import Any
 
 from pydantic import Field
@@ -60,7 +61,7 @@ class _Lane:
 
 
 class _Link:
-    __slots__ = ("detour", "lanes", "name", "open", "quality", "source", "target")
+    __slots__ = ("lanes", "name", "open", "quality", "source", "target")
 
     def __init__(self, source: str, target: str, name: str, quality: LinkQuality) -> None:
         self.source = source
@@ -69,7 +70,6 @@ class _Link:
         self.quality = quality
         self.open = True
         self.lanes: dict[str, _Lane] = {}
-        self.detour: Sampler | None = None
 
 
 class Network:
@@ -113,7 +113,7 @@ class Network:
         endpoint = self._endpoints.get(target)
         if endpoint is None or not link.open:
             return
-        way = link.lanes.get(lane) or self._open_lane(link, lane)
+        way = link.lanes.get(lane) or link.lanes.setdefault(lane, _Lane(self._sampler(link, lane)))
         taken = way.delay() if delay is None else delay
         quality = link.quality
         if quality.has_accidents:
@@ -132,7 +132,7 @@ class Network:
         for _ in range(copies):
             arrival = max(self._kernel.now + taken, way.last)
             if quality.reorder and rng.random() < quality.reorder:
-                arrival += self._detour(link)
+                arrival += Sampler(quality.detour, self._streams, f"{link.name}/detour")()
             else:
                 way.last = arrival
             self._kernel.call_at(arrival, self._arrive, link, endpoint, message, priority=self._priority)
@@ -158,7 +158,6 @@ class Network:
         """Change one direction from now on; None: back to the default."""
         link = self._link(source, target)
         link.quality = quality or self.default
-        link.detour = None
         for name, lane in link.lanes.items():
             lane.delay = self._sampler(link, name)
 
@@ -172,12 +171,9 @@ class Network:
 
     def partition(self, *groups: Sequence[str]) -> None:
         """Let nothing through between the groups, either way."""
-        for group in groups:
-            for other in groups:
-                if other is not group:
-                    for source in group:
-                        for target in other:
-                            self.cut(source, target)
+        for group, other in permutations(groups, 2):
+            for source, target in product(group, other):
+                self.cut(source, target)
 
     def heal(self) -> None:
         """Open every link and make it of the default quality again."""
@@ -194,14 +190,5 @@ class Network:
             link = self._links[source, target] = _Link(source, target, name, self.default)
         return link
 
-    def _open_lane(self, link: _Link, name: str) -> _Lane:
-        lane = link.lanes[name] = _Lane(self._sampler(link, name))
-        return lane
-
     def _sampler(self, link: _Link, lane: str) -> Sampler:
         return Sampler(link.quality.delay, self._streams, f"{link.name}/{lane}")
-
-    def _detour(self, link: _Link) -> int:
-        if link.detour is None:
-            link.detour = Sampler(link.quality.detour, self._streams, f"{link.name}/detour")
-        return link.detour()

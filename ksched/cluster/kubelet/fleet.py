@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import product
 
-from ksched.cluster.apiserver.client import Client, PersistentClient
+from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
@@ -177,14 +177,11 @@ class Kubelets:
             for listener in self.on_silence:
                 listener(node_name, True)
 
-    def _client(self, node_name: str) -> Client:
-        return self._api.client(_user(node_name))
-
     def _joined(self, node: Node) -> None:
         if node.name in self._failed:
             return
         host = Host.of(node, self._kernel, self._streams, self._runtime_config, self._processes, self._registry)
-        client = self._client(node.name)
+        client = self._api.client(_user(node.name))
         self.by_node[node.name] = Kubelet(
             self._kernel,
             self._clock,

@@ -7,9 +7,10 @@ Entries are keyed by the workload ID that pods carry as an annotation. Manifests
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from ksched.cluster.kubelet.execution.behavior import Usage
+from ksched.cluster.kubelet.execution.progress import Progress
 from ksched.cluster.kubelet.execution.work import Work
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, SUCCEEDED, WORKLOAD_ANNOTATION
@@ -31,16 +32,6 @@ class _Workload:
         self.by_index: dict[int, int | None] | None = None
         self.next_ordinal = 0
         self.attempts: dict[int, int] = {}
-
-
-class Progress(Protocol):
-    """A tracker of completed work."""
-
-    def start(self, pod: Pod, work: tuple[str, int], run_ns: int | None) -> int | None:
-        """Return the remaining run time of the replica (workload, index), whose total is ``run_ns``."""
-
-    def stop(self, uid: str) -> None:
-        """Note that a pod's process has exited or received a signal."""
 
 
 class Processes:

@@ -273,7 +273,7 @@ class Work:
         machine = self._machine(node, pods)
         gangs: dict[tuple[str, str], None] = {}
         for place, run in enumerate(runs.values()):
-            run.own = self._speed(run.view, machine, pods[:place] + pods[place + 1 :])
+            run.own = round(self._asked(run.view, machine, pods[:place] + pods[place + 1 :]) * UNIT)
             if run.gang is not None:
                 gangs[run.gang] = None
             else:
@@ -321,9 +321,6 @@ class Work:
         assert process.mark is not None
         run.clock = process.mark  # a ns is not exactly so much work
         process.then()
-
-    def _speed(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> int:
-        return round(self._asked(pod, node, neighbours) * UNIT)
 
     def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
         return self._call(self._model, "speed", f"for pod {pod.key} on {node.name}", pod, node, neighbours)

@@ -15,7 +15,7 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, pod_requests
+from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, is_sidecar, pod_requests
 
 _OUT_OF: Final = "OutOf"
 _CHECK_ORDER: Final = {PODS: 0, CPU: 1, MEMORY: 2, "ephemeral-storage": 3}
@@ -81,7 +81,7 @@ class Capacity:
             return _broken("NodeAffinity")
         if needs.ports and any(_collide(port, taken) for port in needs.ports for taken in self._ports):
             return _broken("NodePorts")
-        if self._repels and not is_static and _is_repelled(spec, self.node):
+        if self._repels and not is_static and find_untolerated(self.node.spec.taints, spec.tolerations, (NO_EXECUTE,)):
             return _broken("TaintToleration")
         return None
 
@@ -121,10 +121,6 @@ def is_refusal(reason: str | None) -> bool:
     return reason is not None and re.match(REJECTIONS, reason) is not None
 
 
-def _is_repelled(spec: PodSpec, node: Node) -> bool:
-    return find_untolerated(node.spec.taints, spec.tolerations, (NO_EXECUTE,)) is not None
-
-
 def _collide(port: Port, other: Port) -> bool:
     return port[1:] == other[1:] and (port[0] == other[0] or _ANY_ADDRESS in (port[0], other[0]))
 
@@ -149,10 +145,9 @@ def needs_of(spec: PodSpec) -> Needs:
 
 
 def _host_ports(spec: PodSpec) -> tuple[Port, ...]:
-    sidecars = [container for container in spec.init_containers if container.restart_policy == "Always"]
     return tuple(
         (port.host_ip or _ANY_ADDRESS, port.protocol or "TCP", port.host_port)
-        for container in (*sidecars, *spec.containers)
+        for container in (*filter(is_sidecar, spec.init_containers), *spec.containers)
         for port in container.ports
         if port.host_port
     )

@@ -7,6 +7,7 @@ container begins, and its later restarts block no other container.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from ksched.cluster.kubelet.config import KubeletConfig
@@ -20,34 +21,21 @@ INIT: Final = 1
 SIDECAR: Final = 2
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class ContainerRun:
     """A container's latest attempt (``now``), previous attempt (``last``) and ``waiting`` reason and message."""
 
-    __slots__ = (
-        "backoff",
-        "backoff_since",
-        "is_killed",
-        "last",
-        "now",
-        "prober",
-        "restarts",
-        "role",
-        "spec",
-        "waiting",
-    )
-
-    def __init__(self, spec: Container, role: int) -> None:
-        self.spec = spec
-        self.role = role
-        self.now: RuntimeContainer | None = None
-        self.last: RuntimeContainer | None = None
-        self.restarts = 0
-        self.waiting: tuple[str, str] | None = None
-        self.prober: Prober | None = None
-        self.backoff = 0
-        self.backoff_since = 0
-        self.is_killed = False
-        """The kubelet has stopped ``now`` in order to restart it, and has not tried to yet."""
+    spec: Container
+    role: int
+    now: RuntimeContainer | None = None
+    last: RuntimeContainer | None = None
+    restarts: int = 0
+    waiting: tuple[str, str] | None = None
+    prober: Prober | None = None
+    backoff: int = 0
+    backoff_since: int = 0
+    is_killed: bool = False
+    """The kubelet has stopped ``now`` in order to restart it, and has not tried to yet."""
 
     @property
     def is_running(self) -> bool:

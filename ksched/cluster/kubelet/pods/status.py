@@ -85,9 +85,8 @@ def status_writer(worker: PodWorker, clock: Clock, runtime: str | None = None) -
         status = current.replaced(
             conditions=(*built, *known.values()), start_time=current.start_time or start_time, **changes
         )
-        return (
-            status.replaced(phase=current.phase) if current.phase in FINISHED else status
-        )  # terminal phases are final
+        # Terminal phases are final.
+        return status.replaced(phase=current.phase) if current.phase in FINISHED else status
 
     return write
 

@@ -6,6 +6,7 @@ Each round (:meth:`PodWorker.sync`) computes and runs the next actions. Events d
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
@@ -19,6 +20,7 @@ from ksched.cluster.kubelet.runtime.cri import CREATED, START_ERROR, PodSandbox,
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition
+from ksched.objects.resources import is_sidecar
 from ksched.objects.wellknown import FAILED, PENDING, RUNNING, SUCCEEDED
 from ksched.sim.kernel import Timer
 
@@ -45,76 +47,55 @@ class _Kubelet(KubeletContext, Protocol):
     def release(self, worker: PodWorker) -> None: ...
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class PodWorker:
     """The state of one pod on its node.
 
     ``reason``: reason and message of a rejection or kill. ``is_over``: terminal. ``is_gone``: removed from the node.
     """
 
-    __slots__ = (
-        "bound_ns",
-        "busy",
-        "condition",
-        "deadline",
-        "dirty",
-        "images_ns",
-        "in_flight",
-        "init",
-        "is_gone",
-        "is_over",
-        "is_refused",
-        "is_static",
-        "is_terminating",
-        "kubelet",
-        "main",
-        "mirror",
-        "needs",
-        "pod",
-        "reason",
-        "round",
-        "sandbox",
-        "sandbox_ns",
-        "start_time",
-        "started_up",
-        "stopping",
-        "sync_again",
-        "wake",
-        "written",
-    )
+    kubelet: _Kubelet
+    pod: Pod
+    start_time: str
+    init: list[ContainerRun] = field(init=False)
+    main: list[ContainerRun] = field(init=False)
+    bound_ns: int = 0
+    sandbox_ns: int = 0
+    images_ns: int = 0
+    started_up: bool = False
+    sandbox: PodSandbox | None = None
+    needs: Needs | None = None
+    """Allocated resources; None once released."""
+    reason: tuple[str, str] | None = None
+    condition: Condition | None = None
+    """An additional condition to report: DisruptionTarget."""
+    is_static: bool = False
+    is_refused: bool = False
+    is_terminating: bool = False
+    is_over: bool = False
+    is_gone: bool = False
+    mirror: Pod | None = None
+    """The mirror of a static pod."""
+    stopping: Stopping | None = None
+    # A sync is in progress; another is pending.
+    busy: bool = False
+    sync_again: bool = False
+    round: StartRound | None = None
+    wake: Timer | None = None
+    """Timer of the next sync."""
+    deadline: Timer | None = None
+    """activeDeadlineSeconds."""
+    # Status manager flags: a write is pending; a write is in flight.
+    dirty: bool = False
+    in_flight: bool = False
+    written: int = 0
+    """The revision of the last status that was written."""
 
-    def __init__(self, kubelet: _Kubelet, pod: Pod, start_time: str) -> None:
-        spec = pod.spec
-        self.kubelet = kubelet
-        self.pod = pod
-        self.start_time = start_time
+    def __post_init__(self) -> None:
+        spec = self.pod.spec
         self.main = [ContainerRun(container, MAIN) for container in spec.containers]
-        self.init = [
-            ContainerRun(container, SIDECAR if container.restart_policy == "Always" else INIT)
-            for container in spec.init_containers
-        ]
-        self.sandbox: PodSandbox | None = None
-        self.needs: Needs | None = None
-        """Allocated resources; None once released."""
-        self.reason: tuple[str, str] | None = None
-        self.condition: Condition | None = None
-        """An additional condition to report: DisruptionTarget."""
-        self.is_static = self.is_refused = self.is_terminating = self.is_over = self.is_gone = False
-        self.started_up = False
-        self.mirror: Pod | None = None
-        """The mirror of a static pod."""
-        self.stopping: Stopping | None = None
-        self.busy = self.sync_again = False
-        """A sync is in progress; another is pending."""
-        self.round: StartRound | None = None
-        self.wake: Timer | None = None
-        """Timer of the next sync."""
-        self.deadline: Timer | None = None
-        """activeDeadlineSeconds."""
-        # Status manager flags: a write is pending; a write is in flight.
-        self.dirty = self.in_flight = False
-        self.written = 0
-        """The revision of the last status that was written."""
-        self.bound_ns = self.sandbox_ns = self.images_ns = kubelet.kernel.now
+        self.init = [ContainerRun(one, SIDECAR if is_sidecar(one) else INIT) for one in spec.init_containers]
+        self.bound_ns = self.sandbox_ns = self.images_ns = self.kubelet.kernel.now
 
     @property
     def runs(self) -> list[ContainerRun]:

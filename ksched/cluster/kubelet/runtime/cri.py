@@ -11,6 +11,7 @@ Calls complete through ``then``: immediately if they take no time, else after th
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from ksched.cluster.kubelet.execution.behavior import Behavior, Use
@@ -34,6 +35,7 @@ class PodSandbox:
         self.address: str | None = None
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RuntimeContainer:
     """One attempt of a container (ContainerStatus), kept current by the runtime.
 
@@ -41,45 +43,26 @@ class RuntimeContainer:
     are usage in bytes; all are 0 without a usage series (``use``).
     """
 
-    __slots__ = (
-        "attempt",
-        "behavior",
-        "change",
-        "cpu",
-        "disk",
-        "exit_code",
-        "finished_ns",
-        "memory",
-        "message",
-        "process",
-        "reason",
-        "sandbox",
-        "spec",
-        "started_ns",
-        "state",
-        "stopping",
-        "use",
-    )
-
-    def __init__(self, sandbox: PodSandbox, spec: Container, attempt: int) -> None:
-        self.sandbox = sandbox
-        self.spec = spec
-        self.attempt = attempt
-        self.state = CREATED
-        self.started_ns = 0
-        self.finished_ns = 0
-        self.exit_code = 0
-        self.reason: str | None = None
-        self.message: str | None = None
-        self.cpu = self.memory = self.disk = 0
-        self.behavior: Behavior | None = None
-        self.use: Use | None = None
-        self.process: Timer | None = None
-        """The low-level runtime's exit timer."""
-        self.change: Timer | None = None
-        """The low-level runtime's timer for the next usage change."""
-        self.stopping: tuple[Timer | None, tuple[Callable[[], object], ...]] | None = None
-        """The high-level runtime's kill timer and exit callbacks."""
+    sandbox: PodSandbox
+    spec: Container
+    attempt: int
+    state: str = CREATED
+    started_ns: int = 0
+    finished_ns: int = 0
+    exit_code: int = 0
+    reason: str | None = None
+    message: str | None = None
+    cpu: int = 0
+    memory: int = 0
+    disk: int = 0
+    behavior: Behavior | None = None
+    use: Use | None = None
+    process: Timer | None = None
+    """The low-level runtime's exit timer."""
+    change: Timer | None = None
+    """The low-level runtime's timer for the next usage change."""
+    stopping: tuple[Timer | None, tuple[Callable[[], object], ...]] | None = None
+    """The high-level runtime's kill timer and exit callbacks."""
 
 
 class Layer(NamedTuple):

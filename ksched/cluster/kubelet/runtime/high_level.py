@@ -39,8 +39,8 @@ class HighLevelRuntime:
         low_level = Runc if host.processes.work is None else PacedRunc
         self.oci = low_level(host, self._exited, lambda: self.on_usage())
         self.images = ImageStore(host, self.parallel_layers)
-        self.on_exit: Callable[[RuntimeContainer], object] = _ignore
-        self.on_usage: Callable[[], object] = _ignore
+        self.on_exit: Callable[[RuntimeContainer], object] = lambda container: None
+        self.on_usage: Callable[[], object] = lambda: None
         self._kernel = host.kernel
         self._sandbox_delay = host.sampler(config.run_pod_sandbox, "run_pod_sandbox")
         self._teardown_delay = host.sampler(config.stop_pod_sandbox, "stop_pod_sandbox")
@@ -132,10 +132,6 @@ class HighLevelRuntime:
             for then in waiting:
                 then()
         self.on_exit(container)
-
-
-def _ignore(*args: object) -> None:
-    """Discard a notification until a kubelet subscribes."""
 
 
 class Containerd(HighLevelRuntime):

@@ -11,6 +11,9 @@ from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.priorities import KUBELET
 from ksched.sim.kernel import SECOND
 
+Then = Callable[[str | None], object]
+"""Called with an error message, or None."""
+
 
 class ImageStore:
     """``used``: bytes of all layers, each counted once."""
@@ -22,7 +25,7 @@ class ImageStore:
         self._images: dict[str, Image] = {}
         self._layers: Counter[Layer] = Counter()
         """Reference count by layer."""
-        self._arriving: dict[Layer, list[tuple[Callable[[], object], Callable[[str], object]]]] = {}
+        self._arriving: dict[Layer, list[Then]] = {}
         """Completion callbacks by layer being downloaded."""
         for image in host.images:
             self.add(image)
@@ -31,7 +34,7 @@ class ImageStore:
         """Return the images in pull order."""
         return tuple(self._images.values())
 
-    def pull(self, name: str, then: Callable[[str | None], object]) -> None:
+    def pull(self, name: str, then: Then) -> None:
         """Download and unpack missing layers, then report an error message or None."""
         registry = self._host.registry
         if registry.is_out:
@@ -59,40 +62,30 @@ class ImageStore:
                 del self._layers[layer]
                 self.used -= layer.size
 
-    def download(self, layer: Layer, arrived: Callable[[], object], failed: Callable[[str], object]) -> None:
+    def download(self, layer: Layer, then: Then) -> None:
         """Get a layer; images that are pulled at the same time share the download."""
         waiting = self._arriving.setdefault(layer, [])
-        waiting.append((arrived, failed))
+        waiting.append(then)
         if len(waiting) == 1:
-            done = partial(self._downloaded, layer)
-            self._host.registry.download(self._host.node, layer.size, done, done)
+            self._host.registry.download(self._host.node, layer.size, partial(self._downloaded, layer))
 
-    def _downloaded(self, layer: Layer, error: str | None = None) -> None:
-        for arrived, failed in self._arriving.pop(layer):
-            if error is None:
-                arrived()
-            else:
-                failed(error)
+    def _downloaded(self, layer: Layer, error: str | None) -> None:
+        for then in self._arriving.pop(layer):
+            then(error)
 
 
 class _Pull:
     """An image pull in progress."""
 
-    def __init__(
-        self,
-        store: ImageStore,
-        host: Host,
-        image: Image,
-        missing: Sequence[Layer],
-        then: Callable[[str | None], object],
-    ) -> None:
+    def __init__(self, store: ImageStore, host: Host, image: Image, missing: Sequence[Layer], then: Then) -> None:
         self._store = store
         self._host = host
         self._image = image
         self._missing = missing
-        self._then: Callable[[str | None], object] | None = then
+        self._then = then
         self._waiting = deque(missing)
         self._left = len(missing)
+        self._has_failed = False
 
     def begin(self, parallel: int) -> None:
         """Start the concurrent layer downloads."""
@@ -103,31 +96,24 @@ class _Pull:
 
     def _download(self) -> None:
         """Start downloading the next layer, if any."""
-        if self._waiting and self._then is not None:
-            self._store.download(self._waiting.popleft(), self._arrived, self._failed)
+        if self._waiting and not self._has_failed:
+            self._store.download(self._waiting.popleft(), self._arrived)
 
-    def _arrived(self) -> None:
-        if self._then is None:
+    def _arrived(self, error: str | None) -> None:
+        if self._has_failed:
             return
         self._left -= 1
-        if self._left:
+        if error is not None:
+            self._has_failed = True
+            self._then(f'failed to pull image "{self._image.name}": {error}')
+        elif self._left:
             self._download()
-            return
-        speed = self._host.registry.unpack
-        size = sum(layer.size for layer in self._missing)
-        if speed is None:
+        elif (speed := self._host.registry.unpack) is None:
             self._unpacked()
         else:
+            size = sum(layer.size for layer in self._missing)
             self._host.kernel.call_later(size * SECOND // speed, self._unpacked, priority=KUBELET)
 
     def _unpacked(self) -> None:
         self._store.add(self._image)
-        self._answer(None)
-
-    def _failed(self, why: str) -> None:
-        self._answer(f'failed to pull image "{self._image.name}": {why}')
-
-    def _answer(self, error: str | None) -> None:
-        then, self._then = self._then, None
-        if then is not None:
-            then(error)
+        self._then(None)

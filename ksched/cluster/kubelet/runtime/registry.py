@@ -138,18 +138,18 @@ class Registry:
         assert self.catalog is not None
         return self.catalog.name_for(workload)
 
-    def download(self, node: str, size: int, done: Callable[[], object], failed: Callable[[str], object]) -> None:
-        """Send ``size`` bytes to a node; one of ``done()`` and ``failed(why)`` follows."""
+    def download(self, node: str, size: int, then: Callable[[str | None], object]) -> None:
+        """Send ``size`` bytes to a node, then report an error message or None."""
         if self._is_out:
-            failed("connection refused")
+            then("connection refused")
             return
 
         def arrived() -> None:
             if transfer is not None:
                 del self._failures[transfer]
-            done()
+            then(None)
 
         transfer: Transfer | None = None
         transfer = self._sending.send(node, size, self._node_bandwidth, arrived)
         if transfer is not None:
-            self._failures[transfer] = failed
+            self._failures[transfer] = then

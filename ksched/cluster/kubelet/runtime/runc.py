@@ -24,9 +24,7 @@ _NOT_STARTED: Final = 128
 class Runc:
     """The processes of one node. Calls ``exited`` on process exit and ``used`` on a usage change."""
 
-    def __init__(
-        self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
-    ) -> None:
+    def __init__(self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object]) -> None:
         self.node = host.node
         self._kernel = host.kernel
         self._processes = host.processes
@@ -154,9 +152,7 @@ _NOTHING: Final = Used(0, 0, 0)
 class PacedRunc(Runc):
     """runc for pods of varying speed: processes exit when their work is done, not after a fixed time."""
 
-    def __init__(
-        self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object] = lambda: None
-    ) -> None:
+    def __init__(self, host: Host, exited: Callable[[RuntimeContainer], object], used: Callable[[], object]) -> None:
         assert host.processes.work is not None
         self._work = host.processes.work
         super().__init__(host, exited, partial(self._use_changed, used))
