@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from ksched.cluster.apiserver.admission.pod_resources import Amounts, add, pod_limits, pod_requests
-from ksched.cluster.apiserver.pod_status import qos_class
+from ksched.cluster.apiserver.pod_resources import Amounts, add, pod_limits, pod_requests, qos_class
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.objects.core.limits import ResourceQuota, ScopeRequirement
 from ksched.objects.core.networking import Service

@@ -25,16 +25,14 @@ from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
 from ksched.framework.kubernetes.version import known_versions
-from ksched.live.api import RemoteApi
+from ksched.live.api import Rehearsal, RemoteApi
 from ksched.live.clock import RealKernel
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
-from ksched.live.job_recovery import JobRecovery
 from ksched.live.leadership import Leadership
 from ksched.live.parsing import Parser
-from ksched.live.recovery import RecoveringFramework
-from ksched.live.rehearsal import Rehearsal
+from ksched.live.recovery import JobRecovery, RecoveringFramework
 from ksched.objects import Pod
 from ksched.objects.machinery.base import forget_results
 from ksched.sim.kernel import Kernel

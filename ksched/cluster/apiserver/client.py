@@ -21,7 +21,7 @@ from ksched.cluster.priorities import DELIVERY
 from ksched.objects.machinery.meta import KubeObject, LabelSelector
 from ksched.sim.channels import Channel, Pipe
 from ksched.sim.delays import Delay, Sampler
-from ksched.sim.kernel import SECOND
+from ksched.sim.kernel import SECOND, Kernel
 
 if TYPE_CHECKING:
     from ksched.cluster.apiserver.server import ApiServer
@@ -332,3 +332,43 @@ class PersistentClient:
                 then(result, None if again and error is not None and error.is_already_exists else error)
 
         call(then=answered)
+
+
+_WRITES = frozenset({"create", "update", "update_status", "patch", "delete", "bind", "evict"})
+
+
+class TokenBucket:
+    """Allows ``burst`` requests at once and ``qps`` a second after that, in order. A negative ``qps`` allows all.
+
+    Upstream: client-go, flowcontrol.NewTokenBucketRateLimiter.
+    """
+
+    def __init__(self, qps: float, burst: int) -> None:
+        self._interval = round(SECOND / qps) if qps > 0 else 0
+        self._capacity = burst * self._interval
+        self._full_at = 0
+
+    def take(self, now: int, requests: int = 1) -> int:
+        """Reserve tokens at time ``now``, and return how long the last of the requests has to wait (ns)."""
+        full_at = self._full_at = (self._full_at if self._full_at > now else now) + requests * self._interval
+        wait = full_at - self._capacity - now
+        return wait if wait > 0 else 0
+
+
+class RateLimitedClient:
+    """A :class:`Client` whose writes wait for a token. Informers are not limited."""
+
+    def __init__(self, client: Client, kernel: Kernel, bucket: TokenBucket) -> None:
+        self._client = client
+        self._kernel = kernel
+        self._bucket = bucket
+
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self._client, name)
+        return partial(self._send, found) if name in _WRITES else found
+
+    def _send(self, verb: Callable[..., object], *args: Any, **options: Any) -> None:
+        if wait := self._bucket.take(self._kernel.now):
+            self._kernel.call_later(wait, partial(verb, *args, **options))
+        else:
+            verb(*args, **options)

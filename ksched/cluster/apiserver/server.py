@@ -17,7 +17,6 @@ from ksched.cluster.apiserver.admission.resource_quota import can_grow, charge
 from ksched.cluster.apiserver.beginnings import begin
 from ksched.cluster.apiserver.cacher import Cacher, Watcher, WatchEvent
 from ksched.cluster.apiserver.client import Client
-from ksched.cluster.apiserver.compaction import Compactor
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.deletion import (
     DeleteOptions,
@@ -26,20 +25,18 @@ from ksched.cluster.apiserver.deletion import (
     check_delete_preconditions,
     ready_to_remove,
 )
-from ksched.cluster.apiserver.dry_run import DryRun
 from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.apiserver.eviction import Eviction
 from ksched.cluster.apiserver.load import Load
-from ksched.cluster.apiserver.names import Names
 from ksched.cluster.apiserver.outages import Outages
-from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Resource, Resources
+from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Names, Resource, Resources
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.service_allocation import ServiceAllocator
-from ksched.cluster.apiserver.sizes import Sizes
+from ksched.cluster.apiserver.storage import Change, Compactor, DryRun, Sizes, Update, storage_error
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.cluster.clock import Clock
 from ksched.cluster.etcd.errors import EtcdError
-from ksched.cluster.etcd.ops import DeleteIf, IfResponse, KeyValue, PutIf, Range, RangeResponse, prefix_end
+from ksched.cluster.etcd.ops import DeleteIf, IfResponse, PutIf, Range, RangeResponse, prefix_end
 from ksched.cluster.etcd.server import Etcd
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
 from ksched.objects.core.networking import Service
@@ -50,9 +47,6 @@ from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
-
-Change = Callable[[Any], Any]
-"""Makes the new object of the current one; returning it unchanged writes nothing. May raise ApiError."""
 
 _PODS = RESOURCES[Pod]
 _BETWEEN_LISTS = SECOND
@@ -168,7 +162,7 @@ class ApiServer:
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
             if response is None:
-                then(None, _storage_error(error))
+                then(None, storage_error(error))
             elif response.kvs:
                 then(response.kvs[0].value, None)
             else:
@@ -192,7 +186,7 @@ class ApiServer:
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
             if response is None:
-                then(None, _storage_error(error))
+                then(None, storage_error(error))
                 return
             found = [kv.value for kv in response.kvs if selection.matches(kv.value)]
             then(ObjectList(found, str(revision or response.revision)), None)
@@ -240,7 +234,7 @@ class ApiServer:
 
         def answer(response: IfResponse | None, error: EtcdError | None) -> None:
             if response is None:
-                then(None, _storage_error(error))
+                then(None, storage_error(error))
             elif response.succeeded and response.current is not None:
                 then(response.current.value, None)
             else:
@@ -486,81 +480,9 @@ class ApiServer:
         """
         key = resource.key(namespace, name)
         cacher = self._cachers[resource.name]
-        update = _Update(self.etcd, self.sizes, resource, key, name, change, then, cacher)
+        update = Update(self.etcd, self.sizes, resource, key, name, change, then, cacher)
         cached = cacher.objects.get(key)
         if cached is None:
             update.read()
         else:
             update.attempt(cached, False)
-
-
-class _Update(NamedTuple):
-    """One read-modify-write under way."""
-
-    etcd: Etcd
-    sizes: Sizes
-    resource: Resource
-    key: bytes
-    name: str
-    change: Change
-    then: Then
-    cacher: Cacher
-
-    def read(self) -> None:
-        self.etcd.submit(Range(self.key), self._read_answer)
-
-    def _read_answer(self, response: RangeResponse | None, error: EtcdError | None) -> None:
-        if response is None:
-            self.then(None, _storage_error(error))
-        else:
-            self._overtaken(response.kvs[0] if response.kvs else None)
-
-    def attempt(self, current: Any, fresh: bool) -> None:
-        etcd, sizes, _, key, _, change, then, _ = self
-        try:
-            new = change(current)
-        except ApiError as error:
-            if fresh:
-                then(None, error)
-            else:
-                self.read()
-            return
-        if new is current:
-            if fresh:
-                then(current, None)
-            else:
-                self.read()
-            return
-        revision = int(current.metadata.resource_version)
-        if type(new) is Remove:
-            etcd.submit(DeleteIf(key, revision), partial(self._removed, new.last))
-            return
-        etcd.submit(PutIf(key, new, revision, sizes.of(new)), self._committed)
-
-    def _overtaken(self, found: KeyValue | None) -> None:
-        """Another write came first: try again on its result."""
-        if found is None:
-            self.then(None, errors.not_found(self.resource.name, self.name))
-        else:
-            self.attempt(found.value, True)
-
-    def _committed(self, response: IfResponse | None, error: EtcdError | None) -> None:
-        if response is None:
-            self.then(None, _storage_error(error))
-        elif response.succeeded and response.current is not None:
-            self.then(response.current.value, None)
-        else:
-            self._overtaken(response.current)
-
-    def _removed(self, last: Any, response: IfResponse | None, error: EtcdError | None) -> None:
-        if response is None:
-            self.then(None, _storage_error(error))
-        elif response.succeeded:
-            self.then(self.cacher.removed(last, response.revision), None)
-        else:
-            self._overtaken(response.current)
-
-
-def _storage_error(error: EtcdError | None) -> ApiError:
-    assert error is not None
-    return ApiError(500, "InternalError", error.message)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.registry import RESOURCES
-from ksched.cluster.apiserver.sizes import Sizes
+from ksched.cluster.apiserver.storage import Sizes
 from ksched.cluster.apiserver.updates import other_uid
 from ksched.cluster.clock import Clock
 from ksched.objects.core.pod import Pod, PodSpec, PodStatus

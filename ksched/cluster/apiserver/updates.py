@@ -7,7 +7,7 @@ from typing import Any
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.deletion import Remove, ready_to_remove
-from ksched.cluster.apiserver.pod_status import qos_class
+from ksched.cluster.apiserver.pod_resources import qos_class
 from ksched.cluster.apiserver.registry import Resource
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.kinds import DECLARED, default, violations

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ksched.cluster.etcd import errors
+from ksched.cluster.etcd.errors import check_put, check_txn
 from ksched.cluster.etcd.ops import (
     FROM_KEY,
     Compact,
@@ -46,7 +47,6 @@ from ksched.cluster.etcd.ops import (
     TxnResponse,
     WatchBatch,
 )
-from ksched.cluster.etcd.validation import check_put, check_txn
 from ksched.cluster.etcd.watches import Sink, Watch, WatchIndex
 
 MAX_LEASE_TTL = 9_000_000_000

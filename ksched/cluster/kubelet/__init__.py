@@ -6,8 +6,7 @@ from ksched.cluster.kubelet.fleet import Kubelets
 from ksched.cluster.kubelet.kubelet import Kubelet
 from ksched.cluster.kubelet.pods.worker import StartUp
 from ksched.cluster.kubelet.runtime.high_level import Containerd, Crio
-from ksched.cluster.kubelet.runtime.host import Host
-from ksched.cluster.kubelet.runtime.registry import Registry
+from ksched.cluster.kubelet.runtime.registry import Host, Registry
 
 __all__ = [
     "Containerd",

@@ -10,14 +10,13 @@ from ksched.cluster.apiserver.client import PersistentClient
 from ksched.cluster.apiserver.server import ApiServer
 from ksched.cluster.clock import Clock
 from ksched.cluster.kubelet.config import KubeletConfig, RuntimeConfig
+from ksched.cluster.kubelet.execution.metrics import cpu_usage
 from ksched.cluster.kubelet.execution.processes import Processes
-from ksched.cluster.kubelet.execution.throttling import cpu_usage
 from ksched.cluster.kubelet.kubelet import Kubelet, Listeners
 from ksched.cluster.kubelet.node.status import Heartbeats, is_given_up, report_ready
 from ksched.cluster.kubelet.pods.worker import StartUp
 from ksched.cluster.kubelet.runtime.high_level import runtime_factory
-from ksched.cluster.kubelet.runtime.host import Host
-from ksched.cluster.kubelet.runtime.registry import Registry
+from ksched.cluster.kubelet.runtime.registry import Host, Registry
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.resources import CPU, MEMORY

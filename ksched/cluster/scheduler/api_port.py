@@ -7,11 +7,10 @@ from functools import partial
 from typing import Any, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
-from ksched.cluster.apiserver.client import Client
+from ksched.cluster.apiserver.client import Client, RateLimitedClient, TokenBucket
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.apiserver.informer import Informer
-from ksched.cluster.apiserver.rate_limit import RateLimitedClient, TokenBucket
 from ksched.cluster.scheduler.port import ClusterPort, Done, Handlers, OnEvent, Subscription
 from ksched.framework import Api
 from ksched.framework.configure.configuration import ClientRateLimit

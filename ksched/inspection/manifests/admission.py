@@ -8,11 +8,11 @@ from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, Plugin
-from ksched.cluster.apiserver.admission.priority import Priority
+from ksched.cluster.apiserver.admission.pod_classes import Priority
 from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.resource_quota import check_quotas
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.names import Names
+from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.clock import EPOCH, Clock
 from ksched.cluster.quota import total_usage
 from ksched.errors import nearest

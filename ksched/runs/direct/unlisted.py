@@ -12,7 +12,7 @@ from itertools import chain
 from operator import attrgetter
 from typing import Any
 
-from ksched.cluster.apiserver.names import Names
+from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.priorities import END
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework.decide.direct import DirectChoice

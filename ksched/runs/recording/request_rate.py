@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ksched.cluster.apiserver.rate_limit import TokenBucket
+from ksched.cluster.apiserver.client import TokenBucket
 from ksched.framework.configure.configuration import ClientRateLimit
 from ksched.sim.kernel import SECOND
 

@@ -18,11 +18,10 @@ from ksched.cluster.apiserver.admission.defaults import (
 )
 from ksched.cluster.apiserver.admission.limit_ranger import LimitRanger
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSource, Plugin
-from ksched.cluster.apiserver.admission.priority import Priority
+from ksched.cluster.apiserver.admission.pod_classes import Priority, RuntimeClasses
 from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle, PersistentVolumeClaimResize, ReplicaLimit
-from ksched.cluster.apiserver.admission.runtime_class import RuntimeClasses
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
-from ksched.cluster.apiserver.pod_status import gated_since, initial_status
+from ksched.cluster.apiserver.pod_resources import gated_since, initial_status
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.apiserver.subresources import Assignment
 from ksched.cluster.apiserver.updates import check

@@ -7,7 +7,7 @@ from operator import gt, lt
 from typing import TYPE_CHECKING, Any, Final
 
 from ksched.cluster.apiserver.admission.plugin import Plugin, refused
-from ksched.cluster.apiserver.admission.pod_resources import pod_limits, pod_requests
+from ksched.cluster.apiserver.pod_resources import pod_limits, pod_requests
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.quantity import Quantity

@@ -6,8 +6,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.errors import ApiError
-from ksched.cluster.apiserver.names import Names
-from ksched.cluster.apiserver.registry import resource_name
+from ksched.cluster.apiserver.registry import Names, resource_name
 from ksched.cluster.clock import Clock
 from ksched.objects.machinery.meta import KubeObject
 

@@ -13,7 +13,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
-from ksched.cluster.apiserver.names import ALPHABET
+from ksched.cluster.apiserver.registry import ALPHABET
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.owned import Owned
 from ksched.cluster.controllers.common.pods import controller_reference

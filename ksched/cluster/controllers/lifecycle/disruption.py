@@ -7,10 +7,9 @@ from typing import Any
 
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.controllers.apps.rollout import resolve
-from ksched.cluster.controllers.common.context import Context, Controller
+from ksched.cluster.controllers.common.context import Context, Controller, SelectedPods
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import is_finished, ready_since, referred
-from ksched.cluster.controllers.common.selected_pods import SelectedPods
 from ksched.cluster.controllers.common.status import set_pod_condition
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, if_found
 from ksched.objects.apis.apps import Deployment

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ksched.cluster.apiserver.admission.pod_resources import Amounts
+from ksched.cluster.apiserver.pod_resources import Amounts
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import is_finished

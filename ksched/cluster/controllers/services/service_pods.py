@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-from ksched.cluster.controllers.common.context import Context
+from ksched.cluster.controllers.common.context import Context, SelectedPods
 from ksched.cluster.controllers.common.pods import is_finished, ready_since
-from ksched.cluster.controllers.common.selected_pods import SelectedPods
 from ksched.cluster.controllers.common.workqueue import call, if_found
 from ksched.objects.core.networking import EndpointSlice, Service, ServicePort
 from ksched.objects.core.pod import Pod

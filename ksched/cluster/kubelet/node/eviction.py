@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Protocol
 
-from ksched.cluster.apiserver.admission.pod_resources import pod_limits
+from ksched.cluster.apiserver.pod_resources import pod_limits
 from ksched.cluster.kubelet.context import KubeletContext, deferred_while_stalled
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.node.image_manager import ImageManager
@@ -16,7 +16,7 @@ from ksched.cluster.kubelet.node.preemption import CRITICAL_PRIORITY, is_critica
 from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
-from ksched.cluster.kubelet.runtime.host import resource
+from ksched.cluster.kubelet.runtime.registry import resource
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod

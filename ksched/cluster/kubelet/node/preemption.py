@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from ksched.cluster.apiserver.pod_status import qos_class
+from ksched.cluster.apiserver.pod_resources import qos_class
 from ksched.cluster.kubelet.node.admission import needs_of
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.objects.resources import CPU, MEMORY, PODS

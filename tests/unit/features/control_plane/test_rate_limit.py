@@ -5,7 +5,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.cluster.apiserver.rate_limit import TokenBucket
+from ksched.cluster.apiserver.client import TokenBucket
 from ksched.errors import InputError
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.units import SECOND
