@@ -1,4 +1,4 @@
-"""Array type aliases and helpers."""
+"""Array type aliases, and helpers for dense and sparse columns."""
 
 from __future__ import annotations
 
@@ -41,3 +41,18 @@ def grown(array: npt.NDArray[S], capacity: int, fill: int = 0) -> npt.NDArray[S]
     larger = np.full((*array.shape[:-1], capacity), fill, dtype=array.dtype)
     larger[..., : array.shape[-1]] = array
     return larger
+
+
+def delete_row(array: AnyArray, row: int, count: int, fill: int = 0) -> None:
+    """Delete ``row`` of the first ``count`` on the last axis, shift the later ones up and ``fill`` the last."""
+    array[..., row : count - 1] = array[..., row + 1 : count]
+    array[..., count - 1] = fill
+
+
+def add_count(counts: dict[Any, int], key: Any, amount: int) -> None:
+    """Add to a count in a mapping that has no zeros."""
+    count = counts.get(key, 0) + amount
+    if count:
+        counts[key] = count
+    else:
+        counts.pop(key, None)

@@ -12,7 +12,7 @@ from typing import cast
 import numpy as np
 
 from ksched.objects import GpuRequest, NodeDevices
-from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, grown, readonly
+from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, delete_row, grown, readonly
 from ksched.tables.memo import Memo
 from ksched.tables.node_columns import Interner
 
@@ -216,14 +216,9 @@ class DeviceColumns:
 
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
-        self._free[:, row : count - 1] = self._free[:, row + 1 : count]
-        self._free[:, count - 1] = NO_DEVICE
-        self._holders[:, row : count - 1] = self._holders[:, row + 1 : count]
-        self._holders[:, count - 1] = 0
+        self._summary[:] = self.summary  # the pending updates are by row
+        delete_row(self._free, row, count, NO_DEVICE)
+        for array in (self._holders, self._summary, self.count, self.memory, self.model_ids):
+            delete_row(array, row, count)
         self._lists.clear()
         self._states.clear()
-        self._summary[:, row : count - 1] = self.summary[:, row + 1 : count]
-        self._summary[:, count - 1] = 0
-        for array in (self.count, self.memory, self.model_ids):
-            array[row : count - 1] = array[row + 1 : count]
-            array[count - 1] = 0

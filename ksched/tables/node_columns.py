@@ -13,7 +13,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.objects import Node, Taint
-from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray, StrArray, grown
+from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray, StrArray, delete_row, grown
 from ksched.tables.unknown_names import note
 
 T = TypeVar("T", bound=Hashable)
@@ -53,14 +53,23 @@ class Interner(Generic[T]):
         return len(self.values)
 
 
-class LabelColumn:
-    """One label key: ``ids`` int32[capacity], 0 where absent, and the distinct values behind the ids."""
+class InternedColumn(Generic[T]):
+    """``ids`` int32[capacity] into the distinct ``values``; 0 stands for ``empty``."""
 
-    __slots__ = ("_text", "ids", "values")
+    def __init__(self, capacity: int, empty: T) -> None:
+        self.ids: Int32Array = np.zeros(capacity, dtype=np.int32)
+        self.values = Interner([empty])
+
+    def map(self, rows: IntArray | slice, fn: Callable[[T], object], dtype: npt.DTypeLike) -> AnyArray:
+        """Return ``fn`` of each row's value, called once per distinct value."""
+        return map_distinct(self.ids[rows], self.values.values, fn, dtype)
+
+
+class LabelColumn(InternedColumn[str | None]):
+    """The values of one label key; None where it is absent."""
 
     def __init__(self, capacity: int) -> None:
-        self.ids: Int32Array = np.zeros(capacity, dtype=np.int32)
-        self.values: Interner[str | None] = Interner([None])
+        super().__init__(capacity, None)
         self._text: StrArray = np.array([""])
 
     def text(self, rows: IntArray | slice) -> StrArray:
@@ -68,10 +77,6 @@ class LabelColumn:
         if len(self._text) != len(self.values):
             self._text = np.array([value or "" for value in self.values.values])
         return self._text[self.ids[rows]]
-
-    def map(self, rows: IntArray | slice, fn: Callable[[str | None], object], dtype: npt.DTypeLike) -> AnyArray:
-        """Return ``fn`` of each row's value, called once per distinct value (None where absent)."""
-        return map_distinct(self.ids[rows], self.values.values, fn, dtype)
 
 
 def map_distinct(
@@ -124,8 +129,7 @@ class LabelColumns:
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
         for column in self._columns.values():
-            column.ids[row : count - 1] = column.ids[row + 1 : count]
-            column.ids[count - 1] = ABSENT
+            delete_row(column.ids, row, count)
 
 
 class Domains:
@@ -174,31 +178,18 @@ def domains_of(column: LabelColumn, n: int) -> Domains:
     return Domains(compact[:n].astype(np.intp), len(used), at)
 
 
-class TaintColumn:
-    """``ids`` int32[capacity] into ``lists``, the distinct lists of taints; 0 is the empty list."""
+class TaintColumn(InternedColumn[tuple[tuple[str | None, ...], ...]]):
+    """Each node's taints by key, value and effect; scheduling ignores timeAdded. ``lists`` has their objects by id."""
 
     def __init__(self, capacity: int) -> None:
-        self.ids: Int32Array = np.zeros(capacity, dtype=np.int32)
+        super().__init__(capacity, ())
         self.lists: list[tuple[Taint, ...]] = [()]
-        self._known: dict[tuple[tuple[str | None, ...], ...], int] = {(): 0}
 
     def set_row(self, row: int, taints: Sequence[Taint]) -> None:
-        """Replace the taints of one row. Scheduling ignores timeAdded."""
-        key = tuple((taint.key, taint.value, taint.effect) for taint in taints)
-        found = self._known.get(key)
-        if found is None:
-            found = self._known[key] = len(self.lists)
+        """Replace the taints of one row."""
+        self.ids[row] = self.values.id(tuple((taint.key, taint.value, taint.effect) for taint in taints))
+        if len(self.values) > len(self.lists):
             self.lists.append(tuple(taints))
-        self.ids[row] = found
-
-    def grow(self, capacity: int) -> None:
-        """Grow to ``capacity`` rows."""
-        self.ids = grown(self.ids, capacity)
-
-    def delete_row(self, row: int, count: int) -> None:
-        """Delete ``row`` of ``count`` rows and shift the later ones up."""
-        self.ids[row : count - 1] = self.ids[row + 1 : count]
-        self.ids[count - 1] = 0
 
 
 class ImageState(NamedTuple):
@@ -211,12 +202,11 @@ class ImageState(NamedTuple):
 NO_IMAGE = ImageState(0, 0)
 
 
-class ImageColumns:
+class ImageColumns(InternedColumn[frozenset[str]]):
     """Per node the interned set of image names, and per image its cluster-wide state (upstream: ImageStateSummary)."""
 
     def __init__(self, capacity: int) -> None:
-        self.ids: Int32Array = np.zeros(capacity, dtype=np.int32)
-        self.sets: Interner[frozenset[str]] = Interner([frozenset()])
+        super().__init__(capacity, frozenset())
         self.states: dict[str, ImageState] = {}
 
     def add(self, row: int, node: Node) -> None:
@@ -228,26 +218,17 @@ class ImageColumns:
         for name, size in sizes.items():
             state = self.states.get(name)
             self.states[name] = ImageState(size, 1) if state is None else ImageState(state.size, state.num_nodes + 1)
-        self.ids[row] = self.sets.id(frozenset(sizes))
+        self.ids[row] = self.values.id(frozenset(sizes))
 
     def remove(self, row: int) -> None:
         """Stop counting the images of ``row``."""
-        for name in sorted(self.sets.values[self.ids[row]]):
+        for name in sorted(self.values.values[self.ids[row]]):
             state = self.states[name]
             if state.num_nodes == 1:
                 del self.states[name]
             else:
                 self.states[name] = ImageState(state.size, state.num_nodes - 1)
         self.ids[row] = 0
-
-    def grow(self, capacity: int) -> None:
-        """Grow to ``capacity`` rows."""
-        self.ids = grown(self.ids, capacity)
-
-    def delete_row(self, row: int, count: int) -> None:
-        """Delete ``row`` of ``count`` rows and shift the later ones up."""
-        self.ids[row : count - 1] = self.ids[row + 1 : count]
-        self.ids[count - 1] = 0
 
 
 def packed(held: Iterable[int]) -> int:

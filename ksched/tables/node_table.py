@@ -29,7 +29,17 @@ from ksched.objects import (
 )
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, grown, readonly
+from ksched.tables.arrays import (
+    BoolArray,
+    FloatArray,
+    Int64Array,
+    IntArray,
+    RowViews,
+    StrArray,
+    delete_row,
+    grown,
+    readonly,
+)
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import DeviceColumns
 from ksched.tables.fork import Fork
@@ -256,7 +266,7 @@ class NodeTable:
 
     def add_node(self, node: Node) -> int:
         """Append a row for ``node`` and return its index; a known name is an update."""
-        name = _name(node)
+        name = node.name
         if name in self.index:
             return self.update_node(node)
         self.counts.nodes_changed()
@@ -276,7 +286,7 @@ class NodeTable:
 
     def update_node(self, node: Node) -> int:
         """Update a node's row, keeping its pods, and return the row."""
-        row = self.index[_name(node)]
+        row = self.index[node.name]
         before = self.nodes[row]
         self.nodes[row] = node
         meta, meta_before = node.metadata, before.metadata
@@ -309,16 +319,10 @@ class NodeTable:
         self.images.remove(row)
         del self.nodes[row], self.node_names[row]
         del self.states.by_row[row]
-        count = self.n
-        for array in (self._allocatable, self._held):
-            array[:, row : count - 1] = array[:, row + 1 : count]
-            array[:, count - 1] = 0
-        self.unschedulable[row : count - 1] = self.unschedulable[row + 1 : count]
-        self.taints.delete_row(row, count)
-        self.labels.delete_row(row, count)
-        self.images.delete_row(row, count)
-        self.devices.delete_row(row, count)
-        self.counts.delete_row(row, count)
+        for array in (self._allocatable, self._held, self.unschedulable, self.taints.ids, self.images.ids):
+            delete_row(array, row, self.n)
+        for columns in (self.labels, self.devices, self.counts):
+            columns.delete_row(row, self.n)
         self.ports.delete_row(row)
         self.volumes.delete_row(row)
         self.n -= 1
@@ -340,7 +344,7 @@ class NodeTable:
 
     def _reassign_devices(self, row: int, node: Node) -> None:
         self.devices.reset(row)
-        for uid, placed in self._pods.get(_name(node), {}).items():
+        for uid, placed in self._pods.get(node.name, {}).items():
             self.devices.hold(row, placed.pod.gpu, self._with_devices(row, uid, placed).devices, 1)
 
     def _with_devices(self, row: int, uid: str, placed: PlacedPod) -> PlacedPod:
@@ -359,12 +363,11 @@ class NodeTable:
     def _grow(self, capacity: int) -> None:
         self._set_allocatable(grown(self._allocatable, capacity))
         self._set_held(grown(self._held, capacity))
-        self.taints.grow(capacity)
         self.unschedulable = grown(self.unschedulable, capacity)
-        self.labels.grow(capacity)
-        self.images.grow(capacity)
-        self.devices.grow(capacity)
-        self.counts.grow(capacity)
+        for column in (self.taints, self.images):
+            column.ids = grown(column.ids, capacity)
+        for columns in (self.labels, self.devices, self.counts):
+            columns.grow(capacity)
         self._capacity = capacity
         self._every_row = readonly(np.arange(capacity))
 
@@ -509,9 +512,9 @@ class NodeTable:
 
     def pods(self) -> Iterator[tuple[str, PlacedPod]]:
         """Iterate over (node name, placed pod) in row order."""
-        for node in self.nodes:
-            for placed in self.pods_on(_name(node)):
-                yield _name(node), placed
+        for name in self.node_names:
+            for placed in self.pods_on(name):
+                yield name, placed
 
     @property
     def pods_version(self) -> tuple[int, ...] | None:
@@ -591,7 +594,3 @@ class NodeTable:
         """
         self._fork = Fork(self, self._fork, quiet)
         return self._fork
-
-
-def _name(node: Node) -> str:
-    return node.metadata.name or ""

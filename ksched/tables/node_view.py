@@ -401,8 +401,7 @@ class NodeView:
     def per_image_set(self, fn: Callable[[frozenset[str]], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``fn(image names)`` per node, called once per distinct set of images; dtype[n]."""
         self.reads |= IMAGES | SPECIFIC
-        images = self._table.images
-        return map_distinct(images.ids[self._select], images.sets.values, fn, dtype)
+        return self._table.images.map(self._select, fn, dtype)
 
     @property
     def total_nodes(self) -> int:

@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping
 from enum import IntEnum
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
 
 import numpy as np
 
 from ksched.objects import LabelSelectorMatcher
 from ksched.tables.affinity_terms import AffinityTerm, Namespaces, terms_of
-from ksched.tables.arrays import Int32Array, Int64Array, grown
+from ksched.tables.arrays import Int32Array, Int64Array, add_count, delete_row, grown
 from ksched.tables.node_columns import Domains
 from ksched.tables.pod_view import PodView
 
@@ -74,12 +74,7 @@ class TermKind(IntEnum):
     """Weighted; the weight is negative for anti-affinity."""
 
 
-class _Anchored(Protocol):
-    @property
-    def anchor(self) -> tuple[str, str] | None: ...
-
-
-A = TypeVar("A", bound=_Anchored)
+A = TypeVar("A", bound="CountColumn")
 
 
 class AnchorIndex(Generic[A]):
@@ -173,7 +168,7 @@ class TermColumn(CountColumn):
 
     def adjust(self, row: int, node_name: str, amount: int) -> None:
         """Add ``amount`` pods, or remove them if it is negative."""
-        _adjust(self.nodes, node_name, amount)
+        add_count(self.nodes, node_name, amount)
         super().adjust(row, node_name, amount)
 
     def _summed(self, domains: Domains) -> Int64Array:
@@ -255,8 +250,7 @@ class PodCounts:
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
         for column in self._selectors.values():
-            column.counts[row : count - 1] = column.counts[row + 1 : count]
-            column.counts[count - 1] = 0
+            delete_row(column.counts, row, count)
 
     # -- selectors ------------------------------------------------------------------------------------------
 
@@ -302,7 +296,7 @@ class PodCounts:
             self._match(kind)
         for column in kind.columns:
             column.adjust(row, node_name, sign)
-        _adjust(kind.nodes, node_name, sign)
+        add_count(kind.nodes, node_name, sign)
         if not kind.nodes:
             del self._classes[key]
             for pair in kind.label_key:
@@ -375,11 +369,3 @@ class PodCounts:
                 del self._selectors[unused.selector]
                 self._selector_index.remove(unused)
                 self._version += 1
-
-
-def _adjust(counts: dict[str, int], name: str, amount: int) -> None:
-    count = counts.get(name, 0) + amount
-    if count:
-        counts[name] = count
-    else:
-        del counts[name]

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from ksched.tables.arrays import BoolArray, IntArray
+from ksched.tables.arrays import BoolArray, IntArray, add_count
 from ksched.tables.pod_view import HostPort
 
 _ANY_IP = "0.0.0.0"
@@ -21,12 +21,7 @@ class PortColumns:
     def hold(self, row: int, ports: Iterable[HostPort], sign: int) -> None:
         """Allocate (sign +1) or release (-1) ``ports`` on ``row``."""
         for ip, protocol, port in ports:
-            rows = self._used.setdefault((protocol, port), {}).setdefault(ip, {})
-            count = rows.get(row, 0) + sign
-            if count:
-                rows[row] = count
-            else:
-                rows.pop(row, None)
+            add_count(self._used.setdefault((protocol, port), {}).setdefault(ip, {}), row, sign)
 
     def conflicts(self, wanted: Iterable[HostPort], rows: IntArray | None, n: int) -> BoolArray:
         """Return the rows with a port conflict; 0.0.0.0 conflicts with every IP (upstream: HostPortInfo)."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ksched.objects.core.volumes import Volume
+from ksched.tables.arrays import add_count
 from ksched.tables.changes import ChangeLog
 
 CLAIM = "persistentVolumeClaim"
@@ -68,11 +69,6 @@ def _disk_use(volume: Volume) -> VolumeUse | None:
     return None
 
 
-def _other(kind: str) -> Callable[[Any], VolumeUse]:
-    """Handle a volume source by its presence alone, without reading its fields."""
-    return lambda source: VolumeUse(kind, None)
-
-
 _DISKS: Mapping[str, Callable[[Any], VolumeUse]] = {
     "aws_elastic_block_store": lambda disk: VolumeUse(EBS, disk.volume_id or ""),
     "gce_persistent_disk": lambda disk: VolumeUse(GCE_PD, disk.pd_name or "", bool(disk.read_only)),
@@ -81,9 +77,10 @@ _DISKS: Mapping[str, Callable[[Any], VolumeUse]] = {
     "iscsi": lambda disk: VolumeUse(ISCSI, disk.iqn or "", bool(disk.read_only)),
     # The api-server's default pool is "rbd".
     "rbd": lambda disk: VolumeUse(RBD, (disk.pool or "rbd", disk.image or ""), (disk.monitors, bool(disk.read_only))),
-    "azure_file": _other(AZURE_FILE),
-    "vsphere_volume": _other(VSPHERE),
-    "portworx_volume": _other(PORTWORX),
+    # These count by their presence alone.
+    "azure_file": lambda disk: VolumeUse(AZURE_FILE, None),
+    "vsphere_volume": lambda disk: VolumeUse(VSPHERE, None),
+    "portworx_volume": lambda disk: VolumeUse(PORTWORX, None),
 }
 
 
@@ -107,10 +104,10 @@ class VolumeColumns:
         """Add (sign +1) or remove (-1) a pod's ``uses`` on ``row``."""
         on_row = self._on.setdefault(row, {})
         for use in uses:
-            _count(on_row, use, sign)
+            add_count(on_row, use, sign)
             by_detail = self._users.setdefault(use[:2], {})
             rows = by_detail.setdefault(use.detail, {})
-            _count(rows, row, sign)
+            add_count(rows, row, sign)
             if not rows:
                 del by_detail[use.detail]
                 if not by_detail:
@@ -140,11 +137,3 @@ class VolumeColumns:
 
 
 _NOBODY: Users = {}
-
-
-def _count(counts: dict[Any, int], key: Any, sign: int) -> None:
-    count = counts.get(key, 0) + sign
-    if count:
-        counts[key] = count
-    else:
-        counts.pop(key, None)
