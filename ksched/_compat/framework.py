@@ -7,8 +7,8 @@ from typing import Any
 
 from ksched._compat.deprecation import added_to, deprecated, renamed_argument, warn
 from ksched.framework.cycle import Cycle
-from ksched.framework.decide.evaluation import CallArgs, Evaluation, PreFilterOutcome
-from ksched.framework.decide.plain import PlainEvaluation, wants_score
+from ksched.framework.decide.evaluation import CallArgs, PreFilterOutcome
+from ksched.framework.decide.plain import Evaluation, PlainEvaluation, wants_score
 from ksched.framework.extenders import Extenders
 from ksched.framework.framework import Framework
 from ksched.framework.preempt.preemption import DryRuns, RowMemory

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from ksched.errors import PluginError
-from ksched.framework.decide.evaluation import Evaluation, Filtered
+from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.events import NODE, POD, Action, ClusterEvent, EventToRegister
 from ksched.framework.pod_groups import GroupName

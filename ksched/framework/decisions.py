@@ -10,6 +10,7 @@ from typing import NamedTuple, overload
 
 from ksched.framework.decide.verdicts import Rejection, Verdicts
 from ksched.tables import PodView
+from ksched.tables.arrays import AnyArray, Int64Array
 
 
 class Outcome(Enum):
@@ -38,6 +39,21 @@ class Candidate:
     node: str
     total: int
     scores: dict[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class ScoreDetail:
+    """A Score plugin or extender over the feasible nodes: ``raw`` as returned, and ``normalized`` int64 0..100."""
+
+    plugin: str
+    weight: int
+    raw: AnyArray
+    normalized: Int64Array
+
+    @property
+    def weighted(self) -> Int64Array:
+        """The plugin's contribution to the total."""
+        return self.normalized * self.weight
 
 
 class Ranking(Sequence[Candidate]):

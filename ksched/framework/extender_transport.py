@@ -10,6 +10,7 @@ from __future__ import annotations
 import http.client
 import json
 from collections.abc import Callable, Iterable
+from contextlib import closing
 from importlib import import_module
 from typing import Any
 from urllib.parse import urlsplit
@@ -32,7 +33,7 @@ def transport(spec: ExtenderSpec) -> Transport:
     """Create an extender's transport; raise InputError if its function cannot be imported."""
     if spec.url_prefix.startswith(_PYTHON):
         return _function(spec.url_prefix)
-    return _HttpTransport(spec.url_prefix, spec.timeout_s)
+    return _http(spec.url_prefix, spec.timeout_s)
 
 
 def _imported(prefix: str) -> Any:
@@ -58,31 +59,27 @@ def _function(prefix: str) -> Transport:
     return call
 
 
-class _HttpTransport:
-    """POSTs to ``prefix/verb``, each over a connection of its own."""
+def _http(prefix: str, timeout_s: float) -> Transport:
+    """Return a transport that POSTs to ``prefix/verb``, each time over a new connection."""
+    url = urlsplit(prefix)
+    host, port, path = url.hostname or "", url.port, url.path.rstrip("/")
 
-    def __init__(self, prefix: str, timeout_s: float) -> None:
-        url = urlsplit(prefix)
-        self._prefix = prefix
-        self._host, self._port, self._path = url.hostname or "", url.port, url.path.rstrip("/")
-        self._timeout_s = timeout_s
-
-    def __call__(self, verb: str, args: dict[str, Any]) -> Any:
-        connection = http.client.HTTPConnection(self._host, self._port, timeout=self._timeout_s)
+    def call(verb: str, args: dict[str, Any]) -> Any:
         try:
-            connection.request("POST", f"{self._path}/{verb}", json.dumps(args), {"Content-Type": "application/json"})
-            response = connection.getresponse()
-            body = response.read()
+            with closing(http.client.HTTPConnection(host, port, timeout=timeout_s)) as connection:
+                connection.request("POST", f"{path}/{verb}", json.dumps(args), {"Content-Type": "application/json"})
+                response = connection.getresponse()
+                body = response.read()
         except (OSError, http.client.HTTPException) as error:
-            raise ExtenderError(f"extender {self._prefix} cannot be reached: {error}") from error
-        finally:
-            connection.close()
+            raise ExtenderError(f"extender {prefix} cannot be reached: {error}") from error
         if response.status != http.client.OK:
-            raise ExtenderError(f"extender {self._prefix} answered {verb} with code {response.status}")
+            raise ExtenderError(f"extender {prefix} answered {verb} with code {response.status}")
         try:
             return json.loads(body)
         except ValueError as error:
-            raise ExtenderError(f"extender {self._prefix} answered {verb} with invalid JSON: {error}") from None
+            raise ExtenderError(f"extender {prefix} answered {verb} with invalid JSON: {error}") from None
+
+    return call
 
 
 def extender_hashes(specs: Iterable[ExtenderSpec]) -> dict[str, str]:

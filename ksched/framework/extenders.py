@@ -6,51 +6,24 @@ extenders.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
 
 import numpy as np
 
 from ksched.framework.configure.configuration import ExtenderSpec
+from ksched.framework.decisions import ScoreDetail
 from ksched.framework.extender_transport import ExtenderError, transport
 from ksched.framework.protocols import Victims
 from ksched.framework.status import Status
 from ksched.objects import Node
 from ksched.tables import PodView
-from ksched.tables.arrays import Int64Array
 
 EXTENDER = "Extender"
 """The plugin name recorded for extender rejections: any event requeues such a pod."""
-_MAX_PRIORITY = 10
-_MAX_SCORE = 100
-
-
-class Filtered(NamedTuple):
-    """The nodes that pass and the reasons for others; unlisted nodes are rejected without a reason."""
-
-    names: frozenset[str]
-    failed: Mapping[str, str]
-    unresolvable: Mapping[str, str]
-
-
-class Scores(NamedTuple):
-    """An extender's node scores: ``raw`` int64, nominally 0..10."""
-
-    name: str
-    weight: int
-    raw: Int64Array
-
-    @property
-    def normalized(self) -> Int64Array:
-        """``raw`` on a plugin's scale of 0..100."""
-        return self.raw * (_MAX_SCORE // _MAX_PRIORITY)
-
-    @property
-    def points(self) -> Int64Array:
-        """The weighted scores."""
-        return self.normalized * self.weight
-
-
+_POINTS_PER_PRIORITY = 10
+"""Extenders score from 0 to 10, and plugins from 0 to 100."""
 PodsOn = Callable[[str], Iterable[PodView] | None]
 """The pods on a node by its name, None if there is no such node."""
 
@@ -63,6 +36,8 @@ class Extender:
         self.name = spec.url_prefix
         self._managed = frozenset(resource.name for resource in spec.managed_resources)
         self._send = transport(spec)
+        self.ignored = (ExtenderError,) if spec.ignorable else ()
+        """The errors after which scheduling goes on without it."""
 
     def interested(self, pod: PodView) -> bool:
         """Return whether the extender applies: it manages no resources, or a container names one of them."""
@@ -72,19 +47,21 @@ class Extender:
         named = (c.resources for c in containers if c.resources is not None)
         return any(not self._managed.isdisjoint({*r.requests, *r.limits}) for r in named)
 
-    def filter(self, pod: PodView, nodes: Sequence[Node]) -> Filtered:
-        """Return which of ``nodes`` can run the pod."""
+    def filter(self, pod: PodView, nodes: Sequence[Node]) -> list[Status | None]:
+        """Return a rejection or None for each of ``nodes``."""
         response = self._call(self.spec.filter_verb, self._args(pod, nodes))
         if response.get("error"):
             raise ExtenderError(str(response["error"]))
-        known = {node.metadata.name or "" for node in nodes}
+        known = {node.name for node in nodes}
         names = frozenset(_names(response, by_name=self.spec.node_cache_capable))
         if not names <= known:
             unknown = min(names - known)
             raise ExtenderError(f"extender {self.spec.url_prefix} names node {unknown!r}, which it was not asked about")
-        return Filtered(
-            names, dict(response.get("failednodes") or {}), dict(response.get("failedandunresolvablenodes") or {})
-        )
+        failed, unresolvable = (dict(response.get(key) or {}) for key in ("failednodes", "failedandunresolvablenodes"))
+        return [
+            None if node.name in names else _refusal(failed.get(node.name), unresolvable.get(node.name)).by(self.name)
+            for node in nodes
+        ]
 
     def prioritize(self, pod: PodView, nodes: Sequence[Node]) -> dict[str, int]:
         """Return the score per node name."""
@@ -193,76 +170,56 @@ class Extenders:
     def __bool__(self) -> bool:
         return bool(self._extenders)
 
+    def _serving(self, verb: str, pod: PodView) -> Iterator[Extender]:
+        return (one for one in self._extenders if getattr(one.spec, verb) and one.interested(pod))
+
     def narrow(self, pod: PodView, nodes: Sequence[Node]) -> list[Status | None]:
         """Return a rejection or None for each feasible node (upstream: findNodesThatPassExtenders).
 
         Raise ExtenderError if a non-ignorable extender fails.
         """
         out: list[Status | None] = [None] * len(nodes)
-        for extender in self._extenders:
+        for extender in self._serving("filter_verb", pod):
             left = [position for position, status in enumerate(out) if status is None]
-            if not left or not extender.spec.filter_verb or not extender.interested(pod):
-                continue
-            try:
-                result = extender.filter(pod, [nodes[position] for position in left])
-            except ExtenderError:
-                if not extender.spec.ignorable:
-                    raise
-                continue
-            for position in left:
-                name = nodes[position].metadata.name or ""
-                if name not in result.names:
-                    refusal = _refusal(result.failed.get(name), result.unresolvable.get(name))
-                    out[position] = refusal.by(extender.name)
+            if not left:
+                break
+            with suppress(*extender.ignored):
+                for position, status in zip(left, extender.filter(pod, [nodes[one] for one in left]), strict=True):
+                    out[position] = status
         return out
 
-    def scores(self, pod: PodView, nodes: Sequence[Node]) -> list[Scores]:
+    def scores(self, pod: PodView, nodes: Sequence[Node]) -> list[ScoreDetail]:
         """Collect extender scores for ``nodes``, skipping extenders that fail."""
         found = []
-        for extender in self._extenders:
-            if not extender.spec.prioritize_verb or not extender.interested(pod):
-                continue
-            try:
+        for extender in self._serving("prioritize_verb", pod):
+            with suppress(ExtenderError):
                 given = extender.prioritize(pod, nodes)
-            except ExtenderError:
-                continue
-            raw = np.array([given.get(node.metadata.name or "", 0) for node in nodes], dtype=np.int64)
-            found.append(Scores(extender.name, extender.spec.weight, raw))
+                raw = np.array([given.get(node.name, 0) for node in nodes], dtype=np.int64)
+                found.append(ScoreDetail(extender.name, extender.spec.weight, raw, raw * _POINTS_PER_PRIORITY))
         return found
 
     def preempting(self, pod: PodView) -> bool:
         """Return whether any extender takes part in preemption for ``pod``."""
-        return any(extender.spec.preempt_verb and extender.interested(pod) for extender in self._extenders)
+        return any(self._serving("preempt_verb", pod))
 
     def preempt(self, pod: PodView, offered: Mapping[str, Victims], pods_on: PodsOn) -> Mapping[str, Victims]:
         """Pass the ``offered`` nodes and victims through each extender (upstream: Evaluator.callExtenders).
 
         Raise ExtenderError if a non-ignorable extender fails.
         """
-        for extender in self._extenders:
+        for extender in self._serving("preempt_verb", pod):
             if not offered:
                 break
-            if not extender.spec.preempt_verb or not extender.interested(pod):
-                continue
-            try:
+            with suppress(*extender.ignored):
                 offered = extender.preempt(pod, offered, pods_on)
-            except ExtenderError:
-                if not extender.spec.ignorable:
-                    raise
         return offered
 
     def bind(self, pod: PodView, node_name: str) -> bool:
         """Return whether an extender bound the pod; raise ExtenderError if a non-ignorable one fails."""
-        for extender in self._extenders:
-            if not extender.spec.bind_verb or not extender.interested(pod):
-                continue
-            try:
+        for extender in self._serving("bind_verb", pod):
+            with suppress(*extender.ignored):
                 extender.bind(pod, node_name)
-            except ExtenderError:
-                if not extender.spec.ignorable:
-                    raise
-                continue
-            return True
+                return True
         return False
 
 

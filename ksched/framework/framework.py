@@ -7,7 +7,7 @@ cycle is inherited. Upstream: pkg/scheduler/schedule_one.go and framework/runtim
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -18,20 +18,13 @@ from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
-from ksched.framework.decide.cached import Algorithm, evaluator, signature_cache
+from ksched.framework.decide.cached import Algorithm, CachedEvaluation, is_cached
 from ksched.framework.decide.direct import DirectChoice
-from ksched.framework.decide.evaluation import (
-    DecidingPlugins,
-    Evaluation,
-    Filtered,
-    Found,
-    Scored,
-    ScoresOfRows,
-    counts_of,
-)
+from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Found, Scored, ScoresOfRows, counts_of
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
-from ksched.framework.decide.plain import best
+from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
+from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
@@ -41,7 +34,7 @@ from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.nominator import Nominator
-from ksched.framework.preempt.preemption import DryRuns, Failure, RowMemory
+from ksched.framework.preempt.preemption import DryRuns, Failure
 from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_everywhere
 from ksched.framework.protocols import PostFilterResult, has_method
 from ksched.framework.queue_view import OtherPodsView
@@ -52,9 +45,6 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.tables import ExpectedPod, Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
 from ksched.tables.changes import Rows
-
-_MAX_SHARED_CACHES = 8
-"""Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
 
 
 class Framework(BindingCycle):
@@ -123,8 +113,10 @@ class Framework(BindingCycle):
         """Whether keys change while pods wait."""
 
     def _start_cache(self) -> None:
-        self._cache = signature_cache(self.algorithm, self.deciding)
-        self.evaluation = evaluator(self.deciding, self._cache)
+        self._cache = cache = SignatureCache(self.deciding) if is_cached(self.algorithm) else None
+        self.evaluation: Callable[[PodView, Cycle], Evaluation] = (
+            partial(PlainEvaluation, self.deciding) if cache is None else partial(CachedEvaluation, cache)
+        )
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
 
     def _deciding_plugins(self) -> DecidingPlugins:
@@ -366,8 +358,8 @@ class Framework(BindingCycle):
         if not self._extending or filtered.count == 1:
             return scored
         given = self.extenders.scores(evaluation.pod, self._nodes(scored.rows))
-        parts = [ScoresOfRows(one.name, 1, scored.rows, one.points) for one in given]
-        totals = scored.totals + sum(one.points for one in given)
+        parts = [ScoresOfRows(one.plugin, 1, scored.rows, one.weighted) for one in given]
+        totals = scored.totals + sum(one.weighted for one in given)
         return Scored(scored.rows, totals, [*scored.parts, *parts])
 
     def _choose(self, decision: Decision, scored: Scored, cycle: Cycle, top: int, tied: Rows | None = None) -> None:
@@ -448,35 +440,8 @@ class Framework(BindingCycle):
         if failure is None:
             raise RuntimeError("PostFilter is for a cycle in which schedule found no node")
         return DryRuns(
-            failure,
-            self.deciding,
-            what_if=partial(self.what_if, failure.evaluation),
-            memory=partial(self._memory_of, failure.evaluation),
-            shared=partial(self._shared_memory, failure.evaluation.kept.shared),
-            choose=lambda rows: int(rows[self._break_tie(rows, cycle)]),
-            extenders=self.extenders,
+            failure, self.deciding, self.nominator, self.extenders, lambda rows: int(rows[self._break_tie(rows, cycle)])
         )
-
-    def _memory_of(self, evaluation: Evaluation, what_if: WhatIf) -> RowMemory:
-        kept = evaluation.kept
-        memory = kept.findings if what_if.is_local else None
-        if memory is None:
-            memory = RowMemory(self.table, self.nominator)
-            kept.findings = memory if what_if.is_local else None
-        own = self.table.index.get(self.nominator.node_of(evaluation.pod.uid) or "")
-        if own is not None:
-            # A pod ignores its own nomination, so its signature's cached result for that node does not apply.
-            memory.never(own)
-        return memory
-
-    def _shared_memory(self, memories: dict[Hashable, RowMemory], key: Hashable) -> RowMemory:
-        found = memories.pop(key, None)
-        if found is None:
-            found = RowMemory(self.table, self.nominator)
-        memories[key] = found  # the last used is last
-        if len(memories) > _MAX_SHARED_CACHES:
-            del memories[next(iter(memories))]
-        return found
 
     # -- records --------------------------------------------------------------------------------------------
 

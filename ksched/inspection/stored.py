@@ -12,8 +12,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decide.verdicts import Rejection
-from ksched.framework.decisions import Candidate, Decision, Outcome
-from ksched.framework.explain.explanation import ScoreDetail
+from ksched.framework.decisions import Candidate, Decision, Outcome, ScoreDetail
 from ksched.inspection.reopen import RecordedRun, equals
 from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.objects import Pod

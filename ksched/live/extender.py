@@ -27,8 +27,9 @@ from ksched.errors import KschedError
 from ksched.framework import Framework
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
-from ksched.framework.decide.evaluation import Evaluation, Filtered
+from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection

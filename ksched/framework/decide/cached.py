@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from collections.abc import Hashable, Iterator
 from enum import Enum
-from functools import partial
 from typing import Any
 
 import numpy as np
@@ -17,8 +16,6 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.columns import relevant_labels
 from ksched.framework.decide.evaluation import (
-    DecidingPlugins,
-    Evaluator,
     Filtered,
     Found,
     PreFilterOutcome,
@@ -50,18 +47,13 @@ class Algorithm(Enum):
     """The slow reference implementation, which recomputes everything for every pod."""
 
 
-def signature_cache(algorithm: Algorithm, plugins: DecidingPlugins) -> SignatureCache | None:
-    """Return a new cache for ``plugins`` if they are to have one; the environment variable overrides ``algorithm``."""
-    return None if algorithm is Algorithm.PLAIN or os.environ.get(PLAIN_VARIABLE) == "1" else SignatureCache(plugins)
-
-
-def evaluator(plugins: DecidingPlugins, cache: SignatureCache | None) -> Evaluator:
-    """Return an evaluation factory for ``plugins``."""
-    return partial(PlainEvaluation, plugins) if cache is None else partial(CachedEvaluation, cache)
+def is_cached(algorithm: Algorithm) -> bool:
+    """Return whether results are to be cached; the environment variable overrides ``algorithm``."""
+    return algorithm is not Algorithm.PLAIN and os.environ.get(PLAIN_VARIABLE) != "1"
 
 
 class CachedEvaluation(PlainEvaluation):
-    """An :class:`~.evaluation.Evaluation` that brings the entry of the pod's signature up to date.
+    """An evaluation that brings the entry of the pod's signature up to date.
 
     A search that is restricted to a few rows bypasses the cache.
     """

@@ -70,11 +70,6 @@ class Watermark:
             rows = None if rows is None or of_group is None else np.union1d(np.asarray(rows, dtype=np.intp), of_group)
         return rows
 
-    def advance(self) -> IntArray | None:
-        """Return :meth:`changed_rows` as an array, intp[k]."""
-        rows = self.changed_rows()
-        return None if rows is None else np.asarray(rows, dtype=np.intp)
-
 
 class StateMemo:
     """Plugin results by (column token, node state). The columns of a cache share one, which bounds its memory."""

@@ -1,11 +1,11 @@
-"""The interface and result types for filtering and scoring nodes for one pod.
+"""The result types of PreFilter, Filter and Score for one pod.
 
 :mod:`.plain` is the reference implementation; :mod:`.cached` gives the same results incrementally.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias
 
@@ -219,41 +219,3 @@ class CachedResults:
         self.nominated: Any = None
         self.findings: Any = None
         self.shared: dict[Hashable, Any] = {} if shared is None else shared
-
-
-class Evaluation(Protocol):
-    """PreFilter, Filter and Score for one pod, called in this order."""
-
-    pod: PodView
-    cycle: Cycle
-    outcome: PreFilterOutcome
-    """The result of :meth:`pre_filter`."""
-
-    @property
-    def kept(self) -> CachedResults:
-        """Cached results; initially empty in an uncached evaluation."""
-
-    def cache_key(self) -> Hashable | None:
-        """Return all that node-local plugins have read of the pod; None if their results are not cached."""
-
-    def pre_filter(self) -> PreFilterOutcome:
-        """Run the PreFilter plugins."""
-
-    def filter(self, rows: IntArray | None = None) -> Filtered:
-        """Run the Filter plugins on ``rows`` (None: all nodes)."""
-
-    def score(self, filtered: Filtered) -> Scored:
-        """Score the feasible nodes, of which there must be at least one."""
-
-    def search(self, *, needs_scores: bool) -> Found | None:
-        """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
-
-        Without ``needs_scores``, node-local plugins are not asked to score the only feasible node.
-        """
-
-    def args(self, plugin: Any) -> CallArgs:
-        """Return the cycle and pod to pass to ``plugin``."""
-
-
-Evaluator = Callable[[PodView, Cycle], Evaluation]
-"""Starts the evaluation of a pod in its cycle."""

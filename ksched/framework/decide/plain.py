@@ -15,7 +15,7 @@ cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
-from typing import Any
+from typing import Any, TypeAlias
 
 import numpy as np
 
@@ -43,7 +43,10 @@ NO_OPINION = 1
 
 
 class PlainEvaluation:
-    """PreFilter, Filter and Score of one profile for one pod: an :class:`~.evaluation.Evaluation`."""
+    """PreFilter, Filter and Score of one profile for one pod, called in this order.
+
+    ``outcome`` is the result of :meth:`pre_filter`. ``kept`` has the cached results, and is initially empty here.
+    """
 
     __slots__ = ("_node_local", "cycle", "kept", "outcome", "plugins", "pod")
 
@@ -58,6 +61,7 @@ class PlainEvaluation:
         }
 
     def cache_key(self) -> Hashable | None:
+        """Return all that node-local plugins have read of the pod; None if their results are not cached."""
         return None
 
     def pre_filter(self) -> PreFilterOutcome:
@@ -83,7 +87,7 @@ class PlainEvaluation:
         return Filtered.of(rows, first)
 
     def score(self, filtered: Filtered) -> Scored:
-        """Sum the weighted scores of the feasible nodes, each normalised to 0..100."""
+        """Sum the weighted scores of the feasible nodes (at least one), each normalised to 0..100."""
         rows = filtered.feasible_rows()
         nodes = NodeView(self.plugins.table, rows)
         totals = np.full(len(rows), 0 if self.plugins.scores else NO_OPINION)
@@ -98,7 +102,10 @@ class PlainEvaluation:
         return Scored(rows, totals, parts)
 
     def search(self, *, needs_scores: bool) -> Found | None:
-        """Take no shortcut."""
+        """Filter and score all nodes in one step, or return None if :meth:`filter` and :meth:`score` have to do it.
+
+        Without ``needs_scores``, node-local plugins are not asked to score the only feasible node.
+        """
         return None
 
     def args(self, plugin: Any) -> CallArgs:
@@ -108,6 +115,10 @@ class PlainEvaluation:
             return node_local
         self.cycle.plugin = plugin.name
         return self.cycle, self.pod
+
+
+Evaluation: TypeAlias = PlainEvaluation
+"""An evaluation by either algorithm: the cached one is a subclass."""
 
 
 def wants_score(plugin: Any, args: CallArgs, nodes: NodeView) -> bool:

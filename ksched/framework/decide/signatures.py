@@ -6,8 +6,8 @@ A signature is everything of a pod that node-local plugins see; a plugin may nar
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable
-from typing import Any
+from collections.abc import Callable, Hashable
+from typing import Any, TypeVar, cast
 
 from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod, NotedLabels
@@ -23,6 +23,7 @@ from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
 from ksched.tables.changes import Rows
 
+C = TypeVar("C", bound=CachedColumn)
 _CACHE_BYTES = 256 << 20
 _BYTES_PER_ROW = 48
 """Approximate size per node of one signature's arrays."""
@@ -95,38 +96,26 @@ class SignatureCache:
         results = {p.name: call_plugin(p, "pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [
-            self._filter_column(key, plugin, order, *local[plugin.name])
+            self._column(FilterColumn, key, plugin, *local[plugin.name], plugins.verdicts, order)
             for order, plugin in plugins.filters
             if plugin.name in local and plugin.name not in skipped
         ]
         parts = [
-            ScorePart(plugin, weight, self._score_column(key, plugin, *local[plugin.name]), local[plugin.name])
+            ScorePart(plugin, weight, self._column(ScoreColumn, key, plugin, *local[plugin.name]), local[plugin.name])
             for plugin, weight in plugins.scores
             if plugin.name in local and local_wants_score(plugin, *local[plugin.name], self._table)
         ]
         return SignatureEntry(plugins, pod, local, results, columns, parts, self._shared, self._memo)
 
-    def _filter_column(
-        self, key: Hashable, plugin: Any, order: int, cycle: NodeLocalCycle, pod: NodeLocalPod
-    ) -> FilterColumn:
-        column_key = ("filter", plugin.name, _column_key(plugin, pod, key))
+    def _column(
+        self, kind: Callable[..., C], key: Hashable, plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, *more: Any
+    ) -> C:
+        column_key = (kind, plugin.name, _column_key(plugin, pod, key))
         column = self.columns.get(column_key)
         if column is None:
-            column = self.columns[column_key] = FilterColumn(
-                self._table, plugin, pod, cycle, self.plugins.verdicts, order, self._memo
-            )
+            column = self.columns[column_key] = kind(self._table, plugin, pod, cycle, *more, memo=self._memo)
         self.columns.move_to_end(column_key)
-        assert isinstance(column, FilterColumn)
-        return column
-
-    def _score_column(self, key: Hashable, plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod) -> ScoreColumn:
-        column_key = ("score", plugin.name, _column_key(plugin, pod, key))
-        column = self.columns.get(column_key)
-        if column is None:
-            column = self.columns[column_key] = ScoreColumn(self._table, plugin, pod, cycle, self._memo)
-        self.columns.move_to_end(column_key)
-        assert isinstance(column, ScoreColumn)
-        return column
+        return cast("C", column)
 
 
 def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, table: NodeTable) -> bool:

@@ -12,8 +12,8 @@ from typing import Any
 import numpy as np
 
 from ksched.errors import PluginError
-from ksched.framework.decide.evaluation import DecidingPlugins, Evaluation
-from ksched.framework.decide.plain import PlainEvaluation, raw_scores_of, wants_score
+from ksched.framework.decide.evaluation import DecidingPlugins
+from ksched.framework.decide.plain import Evaluation, PlainEvaluation, raw_scores_of, wants_score
 from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView
 from ksched.tables.arrays import AnyArray, IntArray

@@ -17,8 +17,8 @@ from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
 from ksched.framework.decide.plain import NO_OPINION, PlainEvaluation, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.decisions import Decision
-from ksched.framework.explain.explanation import Explanation, ScoreDetail
+from ksched.framework.decisions import Decision, ScoreDetail
+from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle, find_nearest, find_obstacles, find_shortage
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
@@ -186,6 +186,5 @@ class Explainer:
             raw = raw_scores_of(plugin, args, nodes)
             details.append(ScoreDetail(plugin.name, enabled.weight, raw, normalized(plugin, args, nodes, raw)))
         if framework.extenders and len(rows) > 1:
-            given = framework.extenders.scores(self.pod, nodes.objects)
-            details += [ScoreDetail(one.name, one.weight, one.raw, one.normalized) for one in given]
+            details += framework.extenders.scores(self.pod, nodes.objects)
         return tuple(details), tuple(skipped)

@@ -10,13 +10,13 @@ import numpy as np
 
 from ksched.common.nouns import count
 from ksched.framework.decide.evaluation import PreFilterOutcome
-from ksched.framework.decisions import Decision
+from ksched.framework.decisions import Decision, ScoreDetail
 from ksched.framework.explain.obstacles import Obstacle, Shortage, distinct, first, only_on
 from ksched.framework.status import Code, Status
 from ksched.objects import CPU, PODS, shown
 from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
-from ksched.tables.arrays import AnyArray, BoolArray, Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -34,21 +34,6 @@ class Missing:
 
     def __str__(self) -> str:
         return f"no {self.what} in the manifests: {self.why}"
-
-
-@dataclass(frozen=True, slots=True)
-class ScoreDetail:
-    """One Score plugin over the feasible nodes: ``raw`` as returned, ``normalized`` int64 0..100, ``weight``."""
-
-    plugin: str
-    weight: int
-    raw: AnyArray
-    normalized: Int64Array
-
-    @property
-    def weighted(self) -> Int64Array:
-        """The plugin's contribution to the total."""
-        return self.normalized * self.weight
 
 
 @dataclass(frozen=True, slots=True, repr=False)

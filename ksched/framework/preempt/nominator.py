@@ -90,14 +90,21 @@ class Nominator:
         """Return names of the nodes with nominated pods, longest nominated first."""
         return list(self._pods)
 
+    def row_of(self, uid: str) -> int | None:
+        """Return the row of the node that a pod is nominated to, if the table has it."""
+        return self._table.index.get(self._node_of.get(uid, ""))
+
+    def rows(self) -> IntArray:
+        """Return the rows of the table with nominated pods, ascending."""
+        index = self._table.index
+        return np.array(sorted(index[name] for name in self._pods if name in index), dtype=np.intp)
+
     def any_on(self, rows: IntArray) -> BoolArray:
         """Return which of ``rows`` have nominated pods, bool[k]."""
         if self._structure != self._table.structure:
             self._structure = self._table.structure
             self._has_any = np.zeros(self._table.n, dtype=np.bool_)
-            for name in self._pods:
-                if name in self._table.index:
-                    self._has_any[self._table.index[name]] = True
+            self._has_any[self.rows()] = True
         return self._has_any[rows]
 
     def _count(self, priority: int, sign: int) -> None:

@@ -13,13 +13,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ksched.framework.decide.columns import Watermark
-from ksched.framework.decide.evaluation import DecidingPlugins, Evaluation, Filtered
+from ksched.framework.decide.evaluation import DecidingPlugins, Filtered
+from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict, Verdicts
 from ksched.framework.eviction_order import EvictionOrder
 from ksched.framework.extenders import Extenders
 from ksched.framework.preempt.nominator import Nominator
-from ksched.framework.preempt.what_if import NodeTrial, WhatIf
+from ksched.framework.preempt.what_if import NodeTrial, TouchedRows, WhatIf
 from ksched.framework.protocols import Trials, Victims
 from ksched.framework.status import Code, Status
 from ksched.tables import COUNTED, NodeTable, PlacedPod, PodView
@@ -27,6 +27,8 @@ from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 NOT_ASKED = -1
 """Verdict id of a node PreFilter left out of the search."""
+_MAX_SHARED_CACHES = 8
+"""Maximum PostFilter caches shared between signatures; each may hold an eviction order for every node."""
 
 
 class Failure(NamedTuple):
@@ -61,16 +63,14 @@ class RowMemory:
         self.known: BoolArray = np.zeros(0, dtype=np.bool_)
         self.found: Any = None
         self._table = table
-        self._nominator = nominator
-        self._watermark = Watermark(table)
-        self._positions = (-1, -1)
+        self._touched = TouchedRows(table, nominator.log, table.renewed)
         self._basis: Hashable = None
         self._special: list[int] = []
         self._wanted_special: list[int] = []
 
     def refresh(self, basis: Hashable, make: Callable[[int], Any]) -> None:
         """Forget rows that changed since the last call, all if ``basis`` differs: ``found`` is then ``make(n)``."""
-        rows = self._touched()
+        rows = self._touched.advance()
         if rows is None or basis != self._basis or len(self.known) != self._table.n:
             self._basis = basis
             self.known = np.zeros(self._table.n, dtype=np.bool_)
@@ -86,20 +86,6 @@ class RowMemory:
         """Mark upcoming results for ``row`` as not reusable."""
         self._wanted_special = [row]
 
-    def _touched(self) -> IntArray | None:
-        logs = (self._nominator.log, self._table.renewed)
-        others = [log.since(position) for log, position in zip(logs, self._positions, strict=True)]
-        self._positions = (logs[0].position, logs[1].position)
-        rows = self._watermark.advance()
-        if rows is None:
-            return None
-        for other in others:
-            if other is None:
-                return None
-            if len(other):
-                rows = np.union1d(rows, other)
-        return rows
-
 
 class DryRuns:
     """Implements :class:`ksched.framework.protocols.PreemptionHelper` for a cycle that ended in ``failure``.
@@ -111,30 +97,41 @@ class DryRuns:
         self,
         failure: Failure,
         plugins: DecidingPlugins,
-        *,
-        what_if: Callable[[], WhatIf],
-        memory: Callable[[WhatIf], RowMemory],
-        shared: Callable[[Hashable], RowMemory],
-        choose: Callable[[IntArray], int],
+        nominator: Nominator,
         extenders: Extenders,
+        choose: Callable[[IntArray], int],
     ) -> None:
         self.choose = choose
-        self.shared_memory = shared
         self._failure = failure
+        self._plugins = plugins
         self._table = plugins.table
         self._verdicts = plugins.verdicts
-        self._make_what_if = what_if
-        self._make_memory = memory
+        self._nominator = nominator
         self._extenders = extenders
 
     @cached_property
     def _what_if(self) -> WhatIf:
-        return self._make_what_if()
+        return WhatIf(self._plugins, self._failure.evaluation, self._nominator)
 
     @cached_property
     def memory(self) -> RowMemory:
         """Kept with the pod's signature if all filters are node-local, else for this decision only."""
-        return self._make_memory(self._what_if)
+        evaluation, is_local = self._failure.evaluation, self._what_if.is_local
+        memory: RowMemory = (is_local and evaluation.kept.findings) or RowMemory(self._table, self._nominator)
+        evaluation.kept.findings = memory if is_local else None
+        if (own := self._nominator.row_of(evaluation.pod.uid)) is not None:
+            # A pod ignores its own nomination, so its signature's cached result for that node does not apply.
+            memory.never(own)
+        return memory
+
+    def shared_memory(self, key: Hashable) -> RowMemory:
+        """Return the memory of ``key``, which all signatures share."""
+        memories = self._failure.evaluation.kept.shared
+        found: RowMemory = memories.pop(key, None) or RowMemory(self._table, self._nominator)
+        memories[key] = found  # the last used is last
+        if len(memories) > _MAX_SHARED_CACHES:
+            del memories[next(iter(memories))]
+        return found
 
     @cached_property
     def verdict_ids(self) -> Int32Array:

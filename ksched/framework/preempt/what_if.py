@@ -13,12 +13,13 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.decide.columns import Watermark
-from ksched.framework.decide.evaluation import DecidingPlugins, Evaluation
+from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.status import Code, Status
-from ksched.tables import COUNTED, NodeTable, NodeView, PlacedPod, PodView
+from ksched.tables import COUNTED, ChangeLog, NodeTable, NodeView, PlacedPod, PodView
 from ksched.tables.arrays import Int32Array, IntArray
 
 _NO_ROWS: IntArray = np.array([], dtype=np.intp)
@@ -186,6 +187,25 @@ def _has_pre_filter_extensions(plugin: Any) -> bool:
     return hasattr(plugin, "add_pod") and hasattr(plugin, "remove_pod")
 
 
+class TouchedRows:
+    """A reader of the rows that change in a table, or in further ``logs``."""
+
+    def __init__(self, table: NodeTable, *logs: ChangeLog) -> None:
+        self._watermark = Watermark(table)
+        self._positions = dict.fromkeys(logs, -1)
+
+    def advance(self) -> IntArray | None:
+        """Return the rows that changed since the last call, intp[k]; None means all rows."""
+        rows = self._watermark.changed_rows()
+        for log, position in self._positions.items():
+            more, self._positions[log] = log.touched(position), log.position
+            if rows is None or more is None:
+                rows = None
+            elif len(more):
+                rows = np.union1d(np.asarray(rows, dtype=np.intp), more)
+        return None if rows is None else np.asarray(rows, dtype=np.intp)
+
+
 class NominatedPass:
     """The first of the two filter passes, cached per signature: verdicts of node-local filters with nominated pods.
 
@@ -195,46 +215,28 @@ class NominatedPass:
     def __init__(self, table: NodeTable, nominator: Nominator) -> None:
         self._table = table
         self._nominator = nominator
-        self._watermark = Watermark(table)
-        self._position = -1
+        self._touched = TouchedRows(table, nominator.log)
         self._own = _NO_ROWS
         self._ids: Int32Array = np.array([], dtype=np.int32)
 
     def refresh(self, what_if: WhatIf) -> Int32Array:
         """Return read-only verdict ids int32[n] for the pod of ``what_if``; 0 where a row passes or has no nominee."""
-        rows = self._touched()
+        rows = self._touched.advance()
         if rows is None or len(self._ids) != self._table.n:
             self._ids = np.zeros(self._table.n, dtype=np.int32)
-            rows, self._own = nominated_rows(self._table, self._nominator), _NO_ROWS
+            rows, self._own = self._nominator.rows(), _NO_ROWS
         # A pod does not yield to itself: on the node it is nominated to, others of its signature get other answers.
-        own = self._own_row(what_if)
+        row = self._nominator.row_of(what_if.pod.uid)
+        own = _NO_ROWS if row is None else np.array([row], dtype=np.intp)
         rows = np.union1d(np.union1d(rows, self._own), own) if len(own) or len(self._own) else rows
         self._own = own
         if len(rows):
             self._ids[rows] = what_if.with_nominated(rows)
         return self._ids
 
-    def _touched(self) -> IntArray | None:
-        rows = self._watermark.advance()
-        nominated = self._nominator.log.since(self._position)
-        self._position = self._nominator.log.position
-        if rows is None or nominated is None:
-            return None
-        return np.union1d(rows, nominated) if len(nominated) else rows
-
-    def _own_row(self, what_if: WhatIf) -> IntArray:
-        row = self._table.index.get(self._nominator.node_of(what_if.pod.uid) or "")
-        return _NO_ROWS if row is None else np.array([row], dtype=np.intp)
-
 
 def nominated_everywhere(what_if: WhatIf, table: NodeTable, nominator: Nominator) -> Int32Array:
     """Return the verdict id of each node with its nominated pods in place, uncached; 0 where there are none."""
-    ids, rows = np.zeros(table.n, dtype=np.int32), nominated_rows(table, nominator)
+    ids, rows = np.zeros(table.n, dtype=np.int32), nominator.rows()
     ids[rows] = what_if.with_nominated(rows)
     return ids
-
-
-def nominated_rows(table: NodeTable, nominator: Nominator) -> IntArray:
-    """Return rows of ``table`` with nominated pods, ascending."""
-    found = sorted(table.index[name] for name in nominator.nodes() if name in table.index)
-    return np.array(found, dtype=np.intp)
