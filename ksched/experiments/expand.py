@@ -110,7 +110,7 @@ def _cell(experiment: Experiment, chosen: Mapping[str, AxisValue], used: set[str
             data = merge(data, {target: chosen[name].value} if mount else chosen[name].value)
             parts.append((mount, chosen[name].at))
         fragment = Fragment(data, experiment.document, tuple(parts), {})
-        fragments[kind] = replace(fragment, data=_Filling(axes, chosen, used, fragment).value(data, ()))
+        fragments[kind] = _filled(fragment, axes, chosen, used)
     names = {name: value.name for name, value in chosen.items()}
     return Cell(axes=names, seed=chosen[SEED].value, **fragments)
 
@@ -133,43 +133,36 @@ def merge(ground: Any, over: Any) -> Any:
     return merged
 
 
-class _Filling:
-    """Puts the values of one cell in the place of ``${axis}`` everywhere in a fragment."""
+def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str]) -> Fragment:
+    """Put the values of one cell in the place of ``${axis}`` everywhere in a fragment, and note the axes ``used``."""
 
-    def __init__(
-        self, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str], fragment: Fragment
-    ) -> None:
-        self._axes = axes
-        self._chosen = chosen
-        self._used = used
-        self._fragment = fragment
-
-    def value(self, data: Any, at: KeyPath) -> Any:
-        """``data``, which stand at ``at`` in the fragment, filled."""
+    def fill(data: Any, at: KeyPath) -> Any:
         if isinstance(data, dict):
-            return {self._spelled(key, (*at, key)): self.value(value, (*at, key)) for key, value in data.items()}
+            return {spelled(key, (*at, key)): fill(value, (*at, key)) for key, value in data.items()}
         if isinstance(data, list):
-            return [self.value(item, (*at, index)) for index, item in enumerate(data)]
+            return [fill(item, (*at, index)) for index, item in enumerate(data)]
         if not isinstance(data, str):
             return data
         whole = PLACEHOLDER.fullmatch(data)
         if whole is None:
-            return self._spelled(data, at)
+            return spelled(data, at)
         # A placeholder alone keeps the value's type; of an axis of fragments it means the fragment's name.
-        value = self._value(whole[1], at)
-        self._fragment.filled[at] = value.name
-        return value.value if self._axes[whole[1]].target is None else value.name
+        value = value_of(whole[1], at)
+        fragment.filled[at] = value.name
+        return value.value if axes[whole[1]].target is None else value.name
 
-    def _spelled(self, text: str, at: KeyPath) -> str:
-        return PLACEHOLDER.sub(lambda match: self._value(match[1], at).name, text)
+    def spelled(text: str, at: KeyPath) -> str:
+        return PLACEHOLDER.sub(lambda match: value_of(match[1], at).name, text)
 
-    def _value(self, axis: str, at: KeyPath) -> AxisValue:
-        if axis not in self._chosen:
-            guess = nearest(axis, self._chosen)
+    def value_of(axis: str, at: KeyPath) -> AxisValue:
+        if axis not in chosen:
+            guess = nearest(axis, chosen)
             raise InputError(
                 f"${{{axis}}} is not an axis of this experiment",
-                where=self._fragment.where(at),
-                hint=f"did you mean ${{{guess}}}?" if guess else f"axes: {', '.join(self._chosen)}",
+                where=fragment.where(at),
+                hint=f"did you mean ${{{guess}}}?" if guess else f"axes: {', '.join(chosen)}",
             )
-        self._used.add(axis)
-        return self._chosen[axis]
+        used.add(axis)
+        return chosen[axis]
+
+    return replace(fragment, data=fill(fragment.data, ()))

@@ -61,7 +61,7 @@ class Gangs:
 
     def pending(self, pod: Pod | PodView) -> list[str]:
         """Return the uids of the pods of its gang that are not bound."""
-        live = self._live.get(_key(_view(pod)))
+        live = self._live.get(_key(pod if isinstance(pod, PodView) else PodView(pod)))
         return [] if live is None else list(live.pending)
 
     def put(self, *pods: PodView) -> None:
@@ -116,10 +116,6 @@ def tracked_gang(pod: Pod) -> str | None:
     """Return the name under which the pod's gang is tracked, or None if it is not."""
     meta = pod.metadata
     return meta.annotations.get(GANG) or meta.labels.get(POD_GROUP_LABEL) or None
-
-
-def _view(pod: Pod | PodView) -> PodView:
-    return pod if isinstance(pod, PodView) else PodView(pod)
 
 
 def _key(pod: PodView) -> _Key:

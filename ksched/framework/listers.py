@@ -49,17 +49,15 @@ class Listers:
         """Add an object or replace the one of the same namespace, name and ``kind``, which defaults to its class."""
         cls, key = kind or type(obj), key_of(obj)
         names = self._kinds.setdefault(cls, {}).setdefault(key[0], {})
-        self._reindex(cls, key, names.get(key[1]), obj)
+        self._changed(cls, key, names.get(key[1]), obj)
         names[key[1]] = obj
-        self._changed(cls, key)
 
     def remove(self, obj: KubeObject) -> None:
         """Remove an object, if present."""
         cls, key = type(obj), key_of(obj)
         gone = self._kinds.get(cls, {}).get(key[0], {}).pop(key[1], None)
         if gone is not None:
-            self._reindex(cls, key, gone, None)
-            self._changed(cls, key)
+            self._changed(cls, key, gone, None)
 
     def get(self, cls: type[K], namespace: str, name: str) -> K | None:
         """Return an object, or None if it is missing; ``namespace`` is "" for a cluster-scoped kind."""
@@ -98,17 +96,15 @@ class Listers:
         changes = self._changes.get(cls)
         return changes.since(version) if changes is not None else ()
 
-    def _changed(self, cls: _Kind, key: Key) -> None:
+    def _changed(self, cls: _Kind, key: Key, old: KubeObject | None, new: KubeObject | None) -> None:
+        for index in self._indexes.get(cls, {}).values():
+            index.change(key, old, new)
         changes = self._changes.get(cls)
         if changes is None:
             changes = self._changes[cls] = _Changes()
             self.kinds_seen |= {cls}
         changes.note(key)
         self.gangs.version += 1
-
-    def _reindex(self, cls: _Kind, key: Key, old: KubeObject | None, new: KubeObject | None) -> None:
-        for index in self._indexes.get(cls, {}).values():
-            index.change(key, old, new)
 
 
 def key_of(obj: KubeObject) -> Key:

@@ -87,9 +87,13 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
 
 def misspelt(cls: type) -> Iterator[str]:
     """Yield a suggestion for each unused method or attribute whose name looks like a misspelt hook."""
-    for written, meant in _misspelt(cls):
-        hint = definition(meant) if meant in hooks() else f"{meant} = ..."
-        yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
+    for written in _written(cls):
+        meant = _hook_like(written) or _DECLARED.get(_plain(written))
+        if meant is None or meant == written or hasattr(cls, meant) or _used_by(cls, written):
+            continue
+        if meant not in hooks() or callable(getattr(cls, written)):
+            hint = definition(meant) if meant in hooks() else f"{meant} = ..."
+            yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
 
 
 def meant_methods(cls: type) -> str | None:
@@ -106,15 +110,6 @@ def _written(cls: type) -> Iterator[str]:
     for base in cls.__mro__[:-1]:
         if not base.__module__.startswith(_OWN):
             yield from (name for name in vars(base) if not name.startswith("_"))
-
-
-def _misspelt(cls: type) -> Iterator[tuple[str, str]]:
-    for written in _written(cls):
-        meant = _hook_like(written) or _DECLARED.get(_plain(written))
-        if meant is None or meant == written or hasattr(cls, meant) or _used_by(cls, written):
-            continue
-        if meant not in hooks() or callable(getattr(cls, written)):
-            yield written, meant
 
 
 def _hook_like(written: str) -> str | None:

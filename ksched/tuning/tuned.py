@@ -162,7 +162,6 @@ class _Tuning:
         check_train(experiment)
         self.metrics, self.goals = _goals(experiment, self.keys)
         self.remarks = self._check()
-        self._candidates: dict[str, Mapping[str, Any]] = {}
 
     def _check(self) -> tuple[str, ...]:
         """Plan with extreme values in the file as it is written, so that InputError names the line of a mistake."""
@@ -239,7 +238,6 @@ class _Tuning:
         from ksched.tuning.search import Trial
 
         candidates = {_name(number): values for number, values in asked}
-        self._candidates |= candidates
         plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data)
         store = create_store(plan, self.directory)
         run_all(plan.selected, store, limited(simulate, self.time_limit_s), executor, is_open=True)
@@ -261,7 +259,8 @@ class _Tuning:
         """Leave the search as a result directory of all its trials, and their table in it."""
         import pandas as pd
 
-        plan = make_plan(for_search(self.experiment, self.policy, self._candidates), data=self.data, many=True)
+        candidates = {_name(trial.number): trial.values for trial in trials}
+        plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data, many=True)
         store = create_store(plan, self.directory)
         update_dataset(store)
         goals = [_goal_name(goal) for goal in self.goals]

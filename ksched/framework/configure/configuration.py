@@ -8,11 +8,11 @@ import math
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
-from pydantic import AliasGenerator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
-from pydantic.alias_generators import to_camel, to_snake
+from pydantic import Field, ValidationInfo, field_validator, model_validator
+from pydantic.alias_generators import to_snake
 
 from ksched.common.nouns import did_you_mean
-from ksched.common.options import Options
+from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
 from ksched.documents import Document, described, load_documents, read_document, validated
 from ksched.errors import InputError
@@ -23,23 +23,7 @@ KIND = "KubeSchedulerConfiguration"
 _MIN_QPS = 0.01
 
 
-class _Strict(Options):
-    model_config = ConfigDict(
-        populate_by_name=True,
-        alias_generator=AliasGenerator(validation_alias=to_camel, serialization_alias=to_camel, alias=to_camel),
-    )
-
-    @model_validator(mode="before")
-    @classmethod
-    def _null_is_absent(cls, data: Any) -> Any:
-        # As in Go's JSON. Unknown keys are left in place to be reported, even if null.
-        if not isinstance(data, dict):
-            return data
-        known = {field.alias for field in cls.model_fields.values()}
-        return {key: value for key, value in data.items() if value is not None or key not in known}
-
-
-class PluginEntry(_Strict):
+class PluginEntry(CamelOptions):
     """A plugin enabled or disabled at a point, by ``name``: of an installed plugin, ``module:Class`` or
     ``path/to/file.py:Class``, relative to the profile. ``weight`` only matters where it scores, 0 means 1.
     """
@@ -48,7 +32,7 @@ class PluginEntry(_Strict):
     weight: int = Field(default=0, ge=0, le=2**31 - 1)
 
 
-class PluginSet(_Strict):
+class PluginSet(CamelOptions):
     """A profile's changes at one extension point: ``enabled`` plugins come after the defaults, in this order; those
     under ``disabled`` are taken out of the defaults, "*" takes out all.
     """
@@ -57,7 +41,7 @@ class PluginSet(_Strict):
     disabled: tuple[PluginEntry, ...] = ()
 
 
-class Plugins(_Strict):
+class Plugins(CamelOptions):
     """A profile's ``plugins``: one set per extension point, and ``multiPoint`` for all a plugin implements.
 
     ``place``, for a plugin that places several pods at once, is ksched's own; kube-scheduler does not know it.
@@ -90,7 +74,7 @@ class Plugins(_Strict):
         return found
 
 
-class PluginConfig(_Strict):
+class PluginConfig(CamelOptions):
     """Arguments of one plugin: ``args`` as defined by its model, ``name`` the plugin's own, wherever its file is."""
 
     name: str
@@ -103,7 +87,7 @@ class PluginConfig(_Strict):
         return {key: value for key, value in args.items() if key not in ("apiVersion", "kind")}
 
 
-class ProfileSpec(_Strict):
+class ProfileSpec(CamelOptions):
     """One entry of ``profiles``, as written.
 
     ``schedulerName``: pods with this scheduler name are placed by this profile. ``percentageOfNodesToScore``:
@@ -116,7 +100,7 @@ class ProfileSpec(_Strict):
     plugin_config: tuple[PluginConfig, ...] = ()
 
 
-class ManagedResource(_Strict):
+class ManagedResource(CamelOptions):
     """An extended resource by ``name`` that only the extender knows about; with ``ignoredByScheduler``
     NodeResourcesFit ignores it.
     """
@@ -132,7 +116,7 @@ class ManagedResource(_Strict):
         return name
 
 
-class ExtenderSpec(_Strict):
+class ExtenderSpec(CamelOptions):
     """A scheduler extender webhook (upstream: Extender in config/v1/types.go).
 
     ``urlPrefix`` is ``http://host:port/path`` or ``python:module:function``. ``httpTimeout`` is a Go duration;
@@ -200,7 +184,7 @@ class ClientRateLimit(NamedTuple):
         return cls(float(qps), burst)
 
 
-class ConfigurationSpec(_Strict):
+class ConfigurationSpec(CamelOptions):
     """A KubeSchedulerConfiguration file.
 
     ``apiVersion`` and ``kind`` must have their default values. ``percentageOfNodesToScore``: the search ends when that

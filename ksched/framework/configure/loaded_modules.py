@@ -72,7 +72,7 @@ def _check_code(module: ModuleType, source: bytes) -> None:
 def _has_code_of(module: ModuleType, source: bytes) -> bool:
     """Test whether a source defines every function of a module, and no method that its classes lack."""
     tree = _parsed(source)
-    written = set(map(_content, _nested(compile(tree, "", "exec", dont_inherit=True))))
+    written = set(map(_content, nested_code(compile(tree, "", "exec", dont_inherit=True))))
     classes = [value for value in vars(module).values() if isinstance(value, type)]
     members = [member for owner in (module, *classes) for member in vars(owner).values()]
     loaded = [code for member in members if (code := _code_of(member)) and code.co_filename == module.__file__]
@@ -95,11 +95,12 @@ def _code_of(member: object) -> CodeType | None:
     return member.__code__ if inspect.isfunction(member) else None
 
 
-def _nested(code: CodeType) -> Iterator[CodeType]:
+def nested_code(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object, and those of the functions and classes in it."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
-            yield from _nested(constant)
+            yield from nested_code(constant)
 
 
 def _content(value: Any) -> Any:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.documents import Document, validated
-from ksched.errors import InputError, PluginError, nearest
+from ksched.errors import InputError, PluginError
 from ksched.framework.configure import configuration, registry
 from ksched.framework.configure.configuration import (
     ClientRateLimit,
@@ -404,12 +404,8 @@ def _check_disabled(sets: Mapping[str, PluginSet], known: set[str], where: str |
         for entry in plugin_set.disabled:
             if entry.name in known or entry.name == EVERYTHING or entry.name in registry.registered():
                 continue
-            guess = nearest(entry.name, [*known, *registry.registered()])
-            raise InputError(
-                f"{point}.disabled names unknown plugin {entry.name!r}"
-                + (f"; did you mean {guess!r}?" if guess else ""),
-                where=where,
-            )
+            guess = registry.suggestion(entry.name, [*known, *registry.registered()])
+            raise InputError(f"{point}.disabled names unknown plugin {entry.name!r}{guess}", where=where)
 
 
 def _without_ignored(args: dict[str, dict[str, Any]], extenders: Iterable[ExtenderSpec]) -> dict[str, dict[str, Any]]:
@@ -433,11 +429,9 @@ def _args(
         if name in args:
             raise InputError(f"pluginConfig names {entry.name!r} twice", where=where)
         if name not in names and name not in registry.registered():
-            guess = nearest(entry.name, [*names, *registry.registered()])
+            guess = registry.suggestion(entry.name, [*names, *registry.registered()])
             raise InputError(
-                f"pluginConfig is for {entry.name!r}, which the profile does not enable"
-                + (f"; did you mean {guess!r}?" if guess else ""),
-                where=where,
+                f"pluginConfig is for {entry.name!r}, which the profile does not enable{guess}", where=where
             )
         args[name] = located(classes[name], entry.args, base) if name in classes else dict(entry.args)
     return args

@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib.metadata
 import inspect
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -13,8 +13,9 @@ from typing import Any, NamedTuple
 
 from pydantic import BaseModel
 
+from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, validated
-from ksched.errors import InputError, KschedError, PluginError, nearest
+from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.plugin_modules import import_module, load_file
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.descheduling import STRATEGY_POINTS
@@ -69,17 +70,13 @@ class PluginClass:
         ``features`` (default: of the default version) reaches plugins whose constructor has a parameter of that name.
         """
         model = getattr(self.cls, "Args", None)
-        if model is None:
-            if args:
-                raise InputError(f"plugin {self.name} takes no arguments, got {', '.join(sorted(args))}", where=where)
-            return self._instance(features)
-        given = Document(dict(args or {}), where or f"args of {self.name}")
-        return self._instance(features, validated(model, given, strict=True))
-
-    def _instance(self, features: Features | None, *args: Any) -> Any:
+        if model is None and args:
+            raise InputError(f"plugin {self.name} takes no arguments, got {', '.join(sorted(args))}", where=where)
+        written = Document(dict(args or {}), where or f"args of {self.name}")
+        given = () if model is None else (validated(model, written, strict=True),)
         wanted = {"features": features or DEFAULT.features} if _takes_features(self.cls) else {}
         try:
-            return self.cls(*args, **wanted)
+            return self.cls(*given, **wanted)
         except KschedError:
             raise
         except (Exception, SystemExit) as error:
@@ -141,9 +138,8 @@ def find(
     else:
         point = _entry_points(family.group).get(reference)
         if point is None:
-            guess = nearest(reference, registered(family))
             raise InputError(
-                f"unknown plugin {reference!r}" + (f"; did you mean {guess!r}?" if guess else ""),
+                f"unknown plugin {reference!r}{suggestion(reference, registered(family))}",
                 where=where,
                 hint=f"name its class too: {reference}:MyPolicy"
                 if reference.endswith(".py")
@@ -160,6 +156,12 @@ def find(
     return PluginClass(_checked_name(cls, reference, where, family), cls, reference)
 
 
+def suggestion(name: str, known: Iterable[str]) -> str:
+    """Return the end of a message that suggests a similar name; "" if there is none."""
+    guess = did_you_mean(name, known)
+    return f"; {guess}" if guess else ""
+
+
 def load_class(reference: str, *, base: Path | None = None, where: str | None = None) -> type:
     """Load any class named ``module:Class`` or ``path/to/file.py:Class``."""
     target, _, attribute = reference.rpartition(":")
@@ -171,10 +173,7 @@ def load_class(reference: str, *, base: Path | None = None, where: str | None = 
     cls = getattr(module, attribute, None)
     if not isinstance(cls, type):
         classes = [key for key, value in vars(module).items() if isinstance(value, type)]
-        guess = nearest(attribute, classes)
-        raise InputError(
-            f"{target} has no class {attribute!r}" + (f"; did you mean {guess!r}?" if guess else ""), where=where
-        )
+        raise InputError(f"{target} has no class {attribute!r}{suggestion(attribute, classes)}", where=where)
     return cls
 
 

@@ -26,6 +26,7 @@ import cloudpickle
 
 from ksched._compat.deprecation import silenced
 from ksched.errors import InputError
+from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.plugin_sources import Read, source_digest
 
 _PYTHON = "{}.{}".format(*sys.version_info)
@@ -230,7 +231,8 @@ class _Fingerprint:
 
     def _function_parts(self, function: FunctionType) -> list[Any]:
         used = {}
-        steps = [step for step in _instructions(function.__code__) if step.opname != "EXTENDED_ARG"]
+        instructions = (step for code in nested_code(function.__code__) for step in dis.get_instructions(code))
+        steps = [step for step in instructions if step.opname != "EXTENDED_ARG"]
         for number, step in enumerate(steps):
             if step.opname == "IMPORT_NAME":  # after its level and its names
                 level, names = (before.argval for before in steps[number - 2 : number])
@@ -253,10 +255,3 @@ class _Fingerprint:
         if module and _editable_file(module):
             self.modules.add(module)
         return module
-
-
-def _instructions(code: CodeType) -> Iterator[dis.Instruction]:
-    yield from dis.get_instructions(code)
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _instructions(constant)

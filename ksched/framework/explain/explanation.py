@@ -98,7 +98,39 @@ class Explanation:
     @property
     def answer(self) -> str:
         """A one-sentence summary: the chosen node, or the reason the pod is pending."""
-        return answer(self)
+        name, node = self.title or self.pod.key, self.decision.node
+        if self.refused is not None:
+            return f"the api-server refuses {name}: {self.refused}"
+        if self.gated is not None:
+            gates = ", ".join(gate.name or "" for gate in self.pod.spec.scheduling_gates)
+            if not gates:
+                return f"{name} is held back before the scheduling queue: {'; '.join(self.gated.reasons)}"
+            return f"{name} is gated: the scheduler ignores it until its scheduling gate {gates} is removed"
+        blind = next((str(one) for one in self.missing if one.decisive), None)
+        if blind is not None:
+            return f"cannot explain {name} yet: {blind}"
+        if self.pod.pod.status.phase in FINISHED:
+            status = self.pod.pod.status
+            reason = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
+            return f"{name} has ended ({reason}) and no longer holds resources"
+        if self.not_started is not None:
+            return f"{name} is bound to {self.bound_to} and does not start: {self.not_started}"
+        if self.bound_to is not None:
+            if node == self.bound_to:
+                return f"{name} is on {self.bound_to}, where the scheduler would put it now too: {_lead(self)}"
+            now = f"choose {node}: {_lead(self)}" if node else f"find no node: {_cause(self)}"
+            return f"{name} is on {self.bound_to} and stays there (spec.nodeName is set); the scheduler would now {now}"
+        if node is not None and self.on_every_node:
+            return f"{name} {_everywhere(self)}"
+        if node is not None and self.in_run:
+            return f"{name} {self.in_run}; by itself it would go to {node}"
+        if node is not None:
+            return f"{name} goes to {node}: {_lead(self)}"
+        preemption = ""
+        if self.decision.nominated_node and self.decision.victims:
+            victims = ", ".join(self.decision.victims)
+            preemption = f"; preemption frees capacity on {self.decision.nominated_node} by evicting {victims}"
+        return f"{name} is pending: {_cause(self)}{preemption}"
 
     @property
     def state(self) -> str:
@@ -176,47 +208,6 @@ def _frame(rows: Any, columns: list[str] | None = None) -> pd.DataFrame:
     import pandas as pd  # here, because `ksched run` explains decisions too, and needs no tables for it
 
     return pd.DataFrame(rows, columns=columns)
-
-
-def answer(explanation: Explanation) -> str:
-    """State where the pod is placed, or why it is pending."""
-    name, node = explanation.title or explanation.pod.key, explanation.decision.node
-    if explanation.refused is not None:
-        return f"the api-server refuses {name}: {explanation.refused}"
-    if explanation.gated is not None:
-        gates = ", ".join(gate.name or "" for gate in explanation.pod.spec.scheduling_gates)
-        if not gates:
-            return f"{name} is held back before the scheduling queue: {'; '.join(explanation.gated.reasons)}"
-        return f"{name} is gated: the scheduler ignores it until its scheduling gate {gates} is removed"
-    blind = next((str(one) for one in explanation.missing if one.decisive), None)
-    if blind is not None:
-        return f"cannot explain {name} yet: {blind}"
-    if explanation.pod.pod.status.phase in FINISHED:
-        status = explanation.pod.pod.status
-        reason = ": ".join(part for part in (status.phase, status.reason, status.message) if part)
-        return f"{name} has ended ({reason}) and no longer holds resources"
-    if explanation.not_started is not None:
-        return f"{name} is bound to {explanation.bound_to} and does not start: {explanation.not_started}"
-    if explanation.bound_to is not None:
-        if node == explanation.bound_to:
-            return (
-                f"{name} is on {explanation.bound_to}, where the scheduler would put it now too: {_lead(explanation)}"
-            )
-        now = f"choose {node}: {_lead(explanation)}" if node else f"find no node: {_cause(explanation)}"
-        return (
-            f"{name} is on {explanation.bound_to} and stays there (spec.nodeName is set); the scheduler would now {now}"
-        )
-    if node is not None and explanation.on_every_node:
-        return f"{name} {_everywhere(explanation)}"
-    if node is not None and explanation.in_run:
-        return f"{name} {explanation.in_run}; by itself it would go to {node}"
-    if node is not None:
-        return f"{name} goes to {node}: {_lead(explanation)}"
-    preemption = ""
-    if explanation.decision.nominated_node and explanation.decision.victims:
-        victims = ", ".join(explanation.decision.victims)
-        preemption = f"; preemption frees capacity on {explanation.decision.nominated_node} by evicting {victims}"
-    return f"{name} is pending: {_cause(explanation)}{preemption}"
 
 
 def _cause(explanation: Explanation) -> str:

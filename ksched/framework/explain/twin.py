@@ -16,7 +16,6 @@ from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
-from ksched.framework.configure.registry import PluginClass
 from ksched.framework.framework import Framework
 from ksched.framework.protocols import POINTS, implements
 
@@ -98,7 +97,7 @@ def with_weights(profile: Profile, weights: Mapping[str, int]) -> Profile:
             profile = with_plugin(profile, name, weight=weight, points=("preScore", "score"))
         else:
             others = (replace(e, weight=weight) if e is entry else e for e in scoring)
-            profile = _at(profile, {"score": tuple(e for e in others if e.weight)})
+            profile = replace(profile, points={**profile.points, "score": tuple(e for e in others if e.weight)})
     return profile
 
 
@@ -112,13 +111,16 @@ def with_plugin(
     found = registry.of_class(plugin) if isinstance(plugin, type) else registry.find(plugin)
     if "score" in points and points != tuple(POINTS) and not implements(found.cls, "score"):
         raise InputError(f"plugin {found.name} does not score, so it has no weight")
-    changed = {}
+    changed = {  # without other classes of this name
+        point: tuple(e for e in entries if e.plugin.name != found.name or e.plugin.cls is found.cls)
+        for point, entries in profile.points.items()
+    }
     for point in points:
         if implements(found.cls, point) and point not in ("queueSort", "bind"):
             entries = tuple(e for e in profile.points[point] if e.plugin.name != found.name and point != "place")
             new = () if point == "score" and not weight else (Enabled(found, weight),)
             changed[point] = (*entries, *new)
-    return _at(_without_others(profile, found), changed)
+    return replace(profile, points=changed)
 
 
 def with_args(profile: Profile, args: Mapping[str, Mapping[str, Any]]) -> Profile:
@@ -131,18 +133,3 @@ def with_args(profile: Profile, args: Mapping[str, Mapping[str, Any]]) -> Profil
             raise InputError(f"the profile has no plugin {name!r}", hint=hint)
         merged[name] = {**merged.get(name, {}), **more}
     return replace(profile, args=merged)
-
-
-def _at(profile: Profile, changed: Mapping[str, tuple[Enabled, ...]]) -> Profile:
-    return replace(profile, points={**profile.points, **changed})
-
-
-def _without_others(profile: Profile, found: PluginClass) -> Profile:
-    """Remove other plugin classes of this name from all extension points."""
-    return _at(
-        profile,
-        {
-            point: tuple(e for e in entries if e.plugin.name != found.name or e.plugin.cls is found.cls)
-            for point, entries in profile.points.items()
-        },
-    )

@@ -72,8 +72,6 @@ class TaintToleration:
             return reasons.setdefault(text, len(reasons))
 
         codes = nodes.per_taints(verdict, np.int64)
-        if not reasons:
-            return []
         return [Reject(codes == number, text, resolvable=False) for text, number in reasons.items()]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
