@@ -15,7 +15,6 @@ from ksched.cli import (
     diff,
     explain,
     init,
-    life,
     play,
     plugins,
     profile,
@@ -26,7 +25,6 @@ from ksched.cli import (
     serve,
     snapshot,
     traces,
-    tune,
 )
 from ksched.errors import PluginWarning
 
@@ -76,7 +74,7 @@ app.command("run")(run.run)
 app.command()(report.report)
 app.command("compare")(run.compare)
 app.command()(benchmark.benchmark)
-app.command()(tune.tune)
+app.command()(run.tune)
 app.command()(capacity.capacity)
 app.command()(play.play)
 app.command()(explain.explain)
@@ -85,7 +83,7 @@ app.command()(serve.serve)
 app.command()(scheduler.scheduler)
 app.command()(scheduler.extender)
 app.command()(diff.diff)
-app.command()(life.life)
+app.command()(explain.life)
 app.command()(conformance.conformance)
 app.command()(init.init)
 app.add_typer(traces.app, name="traces")

@@ -41,7 +41,7 @@ def report(
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.report import compare, find_metric, open_results, write_report
     from ksched.report.cache import is_cacheable, store_summary
-    from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
+    from ksched.report.charts.figure import COLUMN_WIDTH, check_width
     from ksched.report.export.published import compare_with
     from ksched.report.page.terminal import divergence_lines
 

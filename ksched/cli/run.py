@@ -1,4 +1,4 @@
-"""``ksched run`` and ``ksched compare``: experiments from the command line."""
+"""``ksched run``, ``compare`` and ``tune``: experiments from the command line."""
 
 from __future__ import annotations
 
@@ -262,3 +262,34 @@ def _timing_cells(row: dict[Any, Any], total: float) -> tuple[str, ...]:
         f"{int(row['rows']):,}" if row["rows"] else "",
         f"{row['reused']:.1%}" if row["reused"] == row["reused"] else "",
     )
+
+
+def tune(
+    experiment: ExperimentFile,
+    output: Output = None,
+    trials: Annotated[int | None, typer.Option(min=1, help="Number of trials.", show_default="from the file")] = None,
+    data: DataFolder = None,
+    jobs: Jobs = None,
+    executor: ExecutorName = "processes",
+) -> None:
+    """Tune a policy's arguments on training seeds or traces, and evaluate the best on held-out ones."""
+    from ksched.cli.report import report
+    from ksched.documents.yaml_dialect import dump
+    from ksched.experiments.worker_process import start_small
+    from ksched.tuning import tune as search
+
+    start_small()
+    with exiting_on_interrupt():
+        tuned = search(
+            experiment,
+            output,
+            trials=trials,
+            data=data,
+            jobs=jobs,
+            executor=executor,
+            progress=lambda progress: console.print(str(progress), markup=False, highlight=False),
+        )
+    for warning in tuned.remarks:
+        console.print(f"warning: {warning}", markup=False, highlight=False)
+    report(tuned.sweep.directory)
+    typer.echo(f"all trials: {short_path(tuned.search)}/trials.csv\n\n{dump([tuned.policies])}", nl=False)

@@ -18,7 +18,7 @@ from ksched._compat import renamed_argument
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
-from ksched.report.charts.print_layout import COLUMN_WIDTH, check_width
+from ksched.report.charts.figure import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
 from ksched.report.export.latex import main_table
 from ksched.report.export.load_curves import to_csv

@@ -17,7 +17,7 @@ from ksched.features.traffic import report as traffic
 from ksched.report import Comparison, charts, compare, comparison_table, open_results
 from ksched.report.charts.curves import collect_marks
 from ksched.report.page import html
-from ksched.report.page.sections import all_sections, interruptions
+from ksched.report.page.sections import all_sections, costs
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -103,7 +103,7 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
 
 
 def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) -> None:
-    (lost,) = interruptions.section(found, "demo").sentences
+    (lost,) = costs.interruptions_section(found, "demo").sentences
     first, second = control_plane.section(found, "demo").sentences
     assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")

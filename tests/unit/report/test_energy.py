@@ -8,7 +8,7 @@ import pytest
 
 from ksched.power import EnergyOptions
 from ksched.report.metrics.energy import final_watts, kilowatt_hours
-from ksched.report.page.sections.energy import assumed
+from ksched.report.page.sections.costs import assumed
 
 from .fabricated import small_run
 

@@ -9,7 +9,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ksched.report import compare, open_results
-from ksched.report.page.sections.owners import section
+from ksched.report.page.sections.fairness import owners_section
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -36,7 +36,7 @@ def with_queues(results):
 
 def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_queues):
     (workload,) = with_queues.workloads
-    found = section(with_queues, workload)
+    found = owners_section(with_queues, workload)
     assert found.title == "Fairness by queue"
     waits = found.tables[0]
     assert (waits.corner, list(waits.columns)) == ("queue", list(with_queues.policies))
@@ -49,4 +49,4 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
 @pytest.mark.slow
 def test_without_owners_there_is_no_such_section(results):
     comparison = compare(open_results(results))
-    assert section(comparison, comparison.workloads[0]) is None
+    assert owners_section(comparison, comparison.workloads[0]) is None

@@ -1,11 +1,9 @@
-"""A part of ksched adds its section to the report by one module."""
+"""A part of ksched adds its section to the report by one function."""
 
 from __future__ import annotations
 
 import shutil
-import sys
 from pathlib import Path
-from types import ModuleType
 
 import pandas as pd
 import pytest
@@ -29,14 +27,10 @@ def users(comparison: Comparison, workload: str) -> Section:
 
 
 @pytest.mark.slow
-def test_a_module_named_in_the_list_is_a_section_of_the_page(
+def test_a_function_in_the_list_is_a_section_of_the_page(
     small: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name, section in {"users": users, "silent": lambda *_: Section("Silence"), "absent": lambda *_: None}.items():
-        module = ModuleType(name)
-        module.section = section
-        monkeypatch.setitem(sys.modules, f"{sections.__name__}.{name}", module)
-    monkeypatch.setattr(sections, "SECTIONS", ("users", "silent", "absent"))
+    monkeypatch.setattr(sections, "SECTIONS", (users, lambda *_: Section("Silence"), lambda *_: None))
     results = tmp_path / "results"
     shutil.copytree(small, results)
     page = write_report(results, figures=False).read_text()

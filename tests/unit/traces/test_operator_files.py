@@ -9,7 +9,7 @@ from ksched import open_results
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import compare
 from ksched.report.data.table_schema import RECORDED
-from ksched.report.page.sections.recorded import section
+from ksched.report.page.sections.times import recorded_section
 from ksched.traces import Trace, from_jobs
 from ksched.traces.check import check
 from ksched.traces.edit import TraceEdits, edit_trace
@@ -169,7 +169,7 @@ def test_the_report_compares_with_the_recorded_schedule(tmp_path):
     trace = from_jobs({"submit": [0, 10, 500], "start": [20, 150, None], "run": 100, "cpu": 4}, {"cpu": [4]})
     replay(trace, tmp_path, "axes: {policy: {a: {}, b: {score: {BestFit: 1}}}}")
     comparison = compare(open_results(tmp_path / "out"))
-    row = section(comparison, comparison.workloads[0]).data["recorded"].iloc[0]
+    row = recorded_section(comparison, comparison.workloads[0]).data["recorded"].iloc[0]
     assert (row.jobs, row.wait_mean_s, row.recorded_wait_mean_s, row.wait_error_s) == (2, 45, 80, 35)
     assert (row.jct_mean_s, row.recorded_jct_mean_s) == (145, 180)
     assert recorded_schedule(trace).column_names == RECORDED["recorded"].names

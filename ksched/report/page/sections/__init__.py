@@ -1,13 +1,12 @@
-"""The sections of the report's page below its first screen. Each is one module here, listed in :data:`SECTIONS`.
+"""The sections of the report's page below its first screen. Each is one function, listed in :data:`SECTIONS`.
 
-To add one, write ``ksched/report/page/sections/users.py`` with a function ``section``, and put the module's name into
-:data:`SECTIONS`, where the order is that of the page::
+To add one, write such a function in a module of this package, and put it into :data:`SECTIONS`::
 
     from ksched.report.analysis.comparison import Comparison
     from ksched.report.page.tables import Section, metric_table, part_table
     from ksched.report.views.series import runs_of
 
-    def section(comparison: Comparison, workload: str) -> Section | None:
+    def users_section(comparison: Comparison, workload: str) -> Section | None:
         waits = by_user(comparison, workload)          # a DataFrame made of result tables; see runs_of
         if not len(waits):
             return None                                # no run has any: the section is not there
@@ -35,14 +34,21 @@ definitions to the metrics' docstrings, which the page shows when a reader point
 from __future__ import annotations
 
 from collections.abc import Iterator
-from importlib import import_module
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.page.sections import costs, fairness, times
 from ksched.report.page.tables import Section
 
-SECTIONS = ("recorded", "classes", "times", "owners", "interruptions", "energy")
-"""Modules of this package, in page order. The features' sections follow them."""
+SECTIONS = (
+    times.recorded_section,
+    fairness.classes_section,
+    times.times_section,
+    fairness.owners_section,
+    costs.interruptions_section,
+    costs.energy_section,
+)
+"""The core's sections, in page order. Those of the features follow them."""
 
 
 def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
@@ -52,6 +58,6 @@ def all_sections(comparison: Comparison) -> dict[str, list[Section]]:
 
 def workload_sections(comparison: Comparison, workload: str) -> Iterator[Section]:
     """Build a workload's non-empty sections: the core's, then the features'."""
-    for module in [import_module(f"{__name__}.{name}") for name in SECTIONS] + features.modules("report"):
-        if (section := module.section(comparison, workload)) is not None and section.has_content:
+    for build in (*SECTIONS, *(module.section for module in features.modules("report"))):
+        if (section := build(comparison, workload)) is not None and section.has_content:
             yield section

@@ -1,4 +1,4 @@
-"""Energy, its price and carbon, where the experiment has the key ``energy``."""
+"""The sections on what a schedule spends: work lost to interruptions, and energy with its price and carbon."""
 
 from __future__ import annotations
 
@@ -11,14 +11,34 @@ from ksched.power import EnergyOptions, NodePower
 from ksched.power.draw import DEFAULT_ARCHITECTURE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.metrics.energy import energy_options
-from ksched.report.page.numbers import listed
+from ksched.report.metrics.registry import RESOURCE_NAMES
+from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import runs_of
 
-METRICS = ("energy", "energy_price", "carbon", "power_final")
+
+def interruptions_section(comparison: Comparison, workload: str) -> Section:
+    """Compare interruptions, whatever their cause."""
+    tables = metric_table(comparison, workload, ("lost_pods", "wasted_work"))
+    return Section("Interruptions", _sentences(comparison, workload), tables)
 
 
-def section(comparison: Comparison, workload: str) -> Section | None:
+def _sentences(comparison: Comparison, workload: str) -> list[str]:
+    texts = []
+    for policy in comparison.policies:
+        pods = comparison.mean(policy, workload, "lost_pods")
+        hours = {part: comparison.mean(policy, workload, "wasted_work", part) for part in ("cpu", "gpu")}
+        if pods > 0:
+            work = [f"{value:,.1f} {RESOURCE_NAMES[part]}-hours" for part, value in hours.items() if value > 0]
+            wasted = f" ({listed(work)} wasted)" if work else ""
+            texts.append(f"{scale('pods', pods).plain(pods)} under {policy}{wasted}")
+    return [f"Interrupted pods per run: {listed(texts)}."] if texts else []
+
+
+_ENERGY = ("energy", "energy_price", "carbon", "power_final")
+
+
+def energy_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare energy use and list the assumptions."""
     runs = [comparison.tables(of_policy[0]) for of_policy in runs_of(comparison, workload).values() if of_policy]
     options = energy_options(runs[0]) if runs else None
@@ -28,7 +48,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     return Section(
         "Energy",
         sentences=assumed(options, nodes["node"].unique(), nodes["gpu_model"].dropna().unique()),
-        tables=metric_table(comparison, workload, METRICS),
+        tables=metric_table(comparison, workload, _ENERGY),
     )
 
 

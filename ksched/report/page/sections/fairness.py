@@ -1,4 +1,4 @@
-"""The section on waiting times and cluster shares by tenant, queue or user."""
+"""The sections on who waits: by class of job, and by tenant, queue or user with their shares of the cluster."""
 
 from __future__ import annotations
 
@@ -8,16 +8,58 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip
+from ksched.report.data.job_classes import CLASSES
 from ksched.report.page.numbers import listed, scale, shared_scale
-from ksched.report.page.tables import Cell, Matrix, Section, metric_table
+from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
+from ksched.report.page.terms import Significance, significance
 from ksched.report.views.series import runs_of
 from ksched.report.views.shares import OTHERS, shares_over_time
+
+WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
+
+
+def classes_section(comparison: Comparison, workload: str) -> Section:
+    """Compare waiting times by job class."""
+    heads = {name: f"{name} jobs" for name in CLASSES}
+    limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
+    return Section(
+        "Results by job class",
+        sentences=losers(comparison, workload),
+        tables=[
+            *part_table(comparison, workload, WAITING, "Mean wait", heads),
+            *part_table(
+                comparison,
+                workload,
+                SLOWDOWN,
+                "Mean slowdown (JCT over nominal run time)",
+                heads,
+                limits,
+            ),
+        ],
+    )
+
+
+def losers(comparison: Comparison, workload: str) -> list[str]:
+    """Describe, per policy, the classes that wait longer while others wait less."""
+    texts = []
+    for policy in comparison.policies[1:]:
+        rows = {name: comparison.row(policy, workload, WAITING, name) for name in CLASSES}
+        seen = {
+            n: row["diff"]
+            for n, row in rows.items()
+            if row and significance(row) in (Significance.SHOWN, Significance.LIKELY)
+        }
+        longer, shorter = [n for n, diff in seen.items() if diff > 0], [n for n, diff in seen.items() if diff < 0]
+        if longer and shorter:
+            texts.append(f"Under {policy} {listed(shorter)} jobs wait less, {listed(longer)} jobs longer.")
+    return texts
+
 
 _POINTS = 60
 _FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses")
 
 
-def section(comparison: Comparison, workload: str) -> Section | None:
+def owners_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare waiting time by owner, its fairness, and cluster shares over time."""
     by = _owner_kind(comparison, workload)
     if by is None:
