@@ -192,7 +192,7 @@ def _announced(run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     sweep = run_one(plan)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
-        from ksched.report.export.exports import write_exports
+        from ksched.report.export.load_curves import write_exports
 
         write_exports(sweep.directory)
     console.print(

@@ -198,7 +198,7 @@ def edit(
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
         console.print(line, markup=False)
-    console.print(f"{output}: {contents(made)}; content hash {manifest.content_hash}", markup=False)
+    _print_written(output, made, manifest)
 
 
 @app.command()
@@ -401,7 +401,7 @@ def convert(
         trace = read_format(source, variant, data)
         manifest = write_trace(trace, output, force=force)
     print_import_notes(manifest)
-    _report(output, contents(trace), manifest.content_hash)
+    _print_written(output, trace, manifest)
 
 
 @app.command()
@@ -430,12 +430,12 @@ def generate(
     with _status(f"generating {chosen.pods:,} pods"):
         trace = make(chosen)
         manifest = write_trace(trace, output, force=force)
-    _report(output, contents(trace), manifest.content_hash)
+    _print_written(output, trace, manifest)
+
+
+def _print_written(output: Path, trace: Trace, manifest: Manifest) -> None:
+    Console(soft_wrap=True).print(f"{output}: {contents(trace)}; content hash {manifest.content_hash}", highlight=False)
 
 
 def _status(text: str) -> Any:
     return Console(stderr=True).status(text)
-
-
-def _report(output: Path, listed: str, content_hash: str | None) -> None:
-    Console(soft_wrap=True).print(f"{output}: {listed}; content hash {content_hash}", highlight=False)

@@ -90,7 +90,7 @@ def evaluate(
     )
     sweep.raise_failures()
     if experiment.exports:
-        from ksched.report.export.exports import write_exports
+        from ksched.report.export.load_curves import write_exports
 
         write_exports(sweep.directory)
     return Evaluation(sweep, functions)

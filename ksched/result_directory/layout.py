@@ -41,7 +41,7 @@ TABLES = (
 POLICIES_FILE = "policies.json"
 """One-line policy descriptions (ksched.inspection.policy_ideas)."""
 EXPORTS = ("load-curves",)
-"""Files an experiment may ask for beside its results (ksched.report.export.exports)."""
+"""Files an experiment may ask for beside its results (ksched.report.export.load_curves)."""
 RUN_COLUMNS = (
     "run_id",
     "status",

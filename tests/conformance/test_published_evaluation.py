@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from ksched.experiments import run_experiment
-from ksched.report.export.exports import write_exports
+from ksched.report.export.load_curves import write_exports
 
 FOLDER = Path(__file__).parents[2] / "experiments" / "fgd-atc23"
 PUBLISHED = Path(os.environ.get("KSCHED_DATA", "")) / "fgd" / "expected"

@@ -26,7 +26,7 @@ from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.headlines import ordered
 from ksched.report.page.numbers import change, listed, scale
 from ksched.report.page.tables import Section, metric_table
-from ksched.report.views.series import Floats, bin_means, over_time, ratio, runs_of
+from ksched.report.views.series import Floats, bin_means, over_time, ratio
 
 STARTUP, CONTROL_PLANE = read_tables(Path(__file__).parent, "recorded")
 PHASES = tuple(name for name in STARTUP.names if name.endswith("_us"))
@@ -160,7 +160,7 @@ def _load(load: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Average start-up times over pods, then seeds: columns policy, panel (of STARTS), phase, seconds."""
     rows = []
-    for policy, runs in runs_of(comparison, workload).items():
+    for policy, runs in comparison.runs[workload].items():
         for run in runs:
             found = phases(comparison.tables(run))
             if found is None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.cacher import ADDED, WatchEvent
 from ksched.cluster.apiserver.selection import Selection
@@ -15,10 +14,6 @@ from ksched.common.randomness import keyed_generator
 from ksched.features.faults.kinds import OfNodes, all_nodes
 from ksched.features.faults.options import FaultsOptions, FaultSpec, Rate, Scheduled
 from ksched.objects import Node
-
-if TYPE_CHECKING:
-    from ksched.cluster.cluster import Cluster
-
 
 Begin = Callable[[Rate, list[str], int, str], object]
 """A callback that takes the rate, the failing parts, the duration (ns) and the target's name."""

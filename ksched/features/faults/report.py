@@ -11,7 +11,6 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
-from ksched.report.views.series import runs_of
 
 _API_SERVER = "apiserver_restart"
 _ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
@@ -53,7 +52,7 @@ MOST_FAULTS = 100
 def time_marks(comparison: Comparison, workload: str) -> list[tuple[float, float, str]]:
     """List a workload's faults in order, as (begin in s, end in s, label). An end may be infinite. All policies have
     the same faults; a fault missing from some seeds is labelled with its count."""
-    runs = next(iter(runs_of(comparison, workload).values()), [])
+    runs = next(iter(comparison.runs[workload].values()), [])
     tables = [table for run in runs if (table := comparison.tables(run).optional("faults")) is not None]
     seeds = Counter(
         (begin / 1e6, math.inf if pd.isna(end) else end / 1e6, f"{kind} {target}")

@@ -21,7 +21,6 @@ from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Section, metric_table
-from ksched.report.views.series import runs_of
 
 
 @metric("group_wait_mean", title="Waiting of groups, mean", unit="s", better="lower")
@@ -122,7 +121,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
 def timelines(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Tabulate one seed's longest-waiting groups: columns policy, group, phase (of PHASES), begin_s, end_s."""
     tables = {}
-    for policy, runs in runs_of(comparison, workload).items():
+    for policy, runs in comparison.runs[workload].items():
         groups = comparison.tables(runs[0]).optional("groups")
         if groups is not None and len(groups):
             times = groups.set_index("workload").filter(regex="^t_").astype(float) / 1e6

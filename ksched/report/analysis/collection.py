@@ -97,7 +97,9 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                     key = (workload, pair, policy)
                     _collect_pair(collected, key, tables, references.get(pair), grid.baseline, known)
                     if diagnose and pair not in (ALL_WINDOWS, WHOLE_REPLAY):
-                        _diagnose_pair(collected, key, tables, references.get(pair))
+                        collected.censoring.append(_censoring(policy, workload, pair, tables))
+                        if policy != grid.baseline and pair in references:
+                            collected.overlap.append(_overlap(key, tables, references[pair]))
                 if workload in grid.continuous:
                     windows = [cells[policy] for _, cells in grid.of(workload)]
                     collected.batching[policy, workload] = replay_batching(stored, windows)
@@ -134,13 +136,6 @@ def _collect_pair(
         collected.sizes[key] = Sizes(len(tables.job_records), len(tables.replicas), tables.duration_us)
     if reference is not None and reference is not tables:
         _collect_common(collected, key, tables, reference, baseline, known)
-
-
-def _diagnose_pair(collected: Collected, key: Cell, tables: RunTables, reference: RunTables | None) -> None:
-    workload, pair, policy = key
-    collected.censoring.append(_censoring(policy, workload, pair, tables))
-    if reference is not None and reference is not tables:
-        collected.overlap.append(_overlap(key, tables, reference))
 
 
 def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]) -> dict[str, dict[str, float]]:

@@ -539,9 +539,7 @@ def _skew_note(
 ) -> Iterable[str]:
     """Describe the studentised interval for skewed differences, where its coverage is better."""
     d = differences[np.isfinite(differences)]
-    if found.method == WIDENED:
-        return
-    if math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
+    if found.method == WIDENED or math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
         return
     low, high = statistics.studentised_interval(d, key=key)
     if math.isfinite(low) and math.isfinite(high):

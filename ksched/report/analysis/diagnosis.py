@@ -6,7 +6,7 @@ import hashlib
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -67,21 +67,14 @@ def _digest(frame: pd.DataFrame) -> str:
     return hashlib.sha256(hashes.tobytes()).hexdigest()
 
 
-def seed_variation(prints: Sequence[Fingerprint]) -> tuple[list[str], list[str]]:
-    """Name the aspects that vary between seeds and those that do not. Both empty below two runs."""
-    if len(prints) < 2:
-        return [], []
-    varied = {f.name for f in fields(Fingerprint) if len({getattr(p, f.name) for p in prints}) > 1}
-    hidden = set()
+def seed_variation(prints: Sequence[Fingerprint]) -> list[str]:
+    """Name the aspects that vary between seeds."""
+    varied = {name for name in _ASPECTS if len({getattr(p, name) for p in prints}) > 1}
     if "pods" in varied:
-        hidden |= {"order", "times"}  # other pods trivially arrive in another order
-    if varied & {"pods", "order", "times", "nodes"}:
-        hidden.add("placement")  # a consequence, not a source of variation
-    if "placement" not in varied:
-        hidden.discard("placement")
-    changing = [words for name, words in _ASPECTS.items() if name in varied - hidden]
-    constant = [words for name, words in _ASPECTS.items() if name not in varied and name not in hidden]
-    return changing, constant
+        varied -= {"order", "times"}  # other pods trivially arrive in another order
+    if len(varied) > 1:
+        varied.discard("placement")  # a consequence, not a source of variation
+    return [words for name, words in _ASPECTS.items() if name in varied]
 
 
 def moved_share(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[int, int]:

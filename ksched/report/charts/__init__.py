@@ -42,7 +42,7 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     figures = seeds.by_seed(comparison, workload)
     if len(comparison.policies) > 1:
         figures += forest.over_metrics(comparison, workload)
-    timed = any(r.pending_time_meaningful for runs in series.runs_of(comparison, workload).values() for r in runs)
+    timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
     faults = curves.collect_marks(comparison, workload)
     figures += curves.queue_length(comparison, workload)

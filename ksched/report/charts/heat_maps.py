@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 
 import pandas as pd
@@ -19,7 +20,7 @@ from ksched.report.charts.spec import (
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import rows_of, separating_column
 from ksched.report.page.numbers import capitalised
-from ksched.report.views.node_use import label_expression, node_use
+from ksched.report.views.node_use import node_use
 
 MOST_WORKLOADS = 80
 _INK = "#23272f"
@@ -36,8 +37,8 @@ def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[F
     width = use.width / factor
     title = f"Time ({unit})" if use.timed else DEMAND
     ticks = list(range(0, len(use.labels), max(1, math.ceil(len(use.labels) / 12))))
-    rows = len(use.labels)
-    axis = {"values": ticks, "labelExpr": label_expression(use.labels), "grid": False, "labelBaseline": "top"}
+    rows, labels = len(use.labels), json.dumps(use.labels)
+    axis = {"values": ticks, "labelExpr": f"{labels}[datum.value]", "grid": False, "labelBaseline": "top"}
     shades = {"scheme": "viridis", "domain": [0, 100], "clamp": True}
     cells = mark(
         "rect",
@@ -53,7 +54,7 @@ def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[F
         "x": f"datum.bin * {width!r}",
         "end": f"(datum.bin + 1) * {width!r}",
         "below": "datum.row + 1",
-        "nodes": _label(use.labels),
+        "nodes": f"{labels}[datum.row]",
     }
     spec = chart(use.cells, [cells], max(80, 9 * rows), panels="policy")
     spec["transform"] = [{"calculate": expression, "as": name} for name, expression in fields.items()]
@@ -66,10 +67,6 @@ def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[F
     return [Figure("nodes", f"{capitalised(name)} utilisation by node", caption, drawn)]
 
 
-def _label(labels: tuple[str, ...]) -> str:
-    return label_expression(labels).replace("datum.value", "datum.row")
-
-
 def matrix(comparison: Comparison) -> list[Figure]:
     """Draw the separating metric by policy and workload: green is better, a star is significant."""
     column = separating_column(comparison)
@@ -78,9 +75,8 @@ def matrix(comparison: Comparison) -> list[Figure]:
     if not len(rows) or better == "none" or len(comparison.workloads) > MOST_WORKLOADS:
         return []
     relative = bool(rows["unit"].iloc[0] != "%" and rows["relative"].notna().all())
-    prefix = "relative" if relative else "diff"
     frame = rows[["policy", "workload", "verdict"]].copy()
-    frame["difference"] = rows[prefix]
+    frame["difference"] = rows["relative" if relative else "diff"]
     frame["low"], frame["high"] = (rows[f"relative_{end}" if relative else end] for end in ("lo", "hi"))
     frame["gain"] = frame["difference"] * (1 if better == "higher" else -1) * rows["comparable"]
     frame["text"] = [
@@ -90,10 +86,6 @@ def matrix(comparison: Comparison) -> list[Figure]:
         for difference, p, verdict in zip(frame["difference"], rows["p_holm"], frame["verdict"], strict=True)
     ]
     extreme = float(frame["gain"].abs().max()) or 1.0
-    return [_matrix(comparison, frame, f"{column.title} by policy and workload", relative, extreme)]
-
-
-def _matrix(comparison: Comparison, frame: pd.DataFrame, title: str, relative: bool, extreme: float) -> Figure:
     unit = "% of the baseline" if relative else "in the metric's unit"
     x = category("policy", comparison.policies, axis={"orient": "top", "labelAngle": -30, "labelAlign": "left"})
     y = category("workload", comparison.workloads)
@@ -112,4 +104,4 @@ def _matrix(comparison: Comparison, frame: pd.DataFrame, title: str, relative: b
         f"Mean paired difference from {comparison.baseline}, {unit}; green is better, orange worse, a star marks p < "
         f"{SIGNIFICANT} after Holm's correction. No colour where the favoured side did less work."
     )
-    return Figure("matrix", title, caption, spec)
+    return [Figure("matrix", f"{column.title} by policy and workload", caption, spec)]

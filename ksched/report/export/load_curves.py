@@ -12,13 +12,16 @@ import csv
 import io
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
 
+from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report.data.job_classes import Floats
+from ksched.report.data.opening import open_results
 from ksched.report.data.results import POLICY_AXIS, Results, Run
 
 # Text in CSV files that spreadsheets open: names of policies and workloads must not be taken for formulas.
@@ -65,13 +68,25 @@ class Curves(NamedTuple):
     fragment_ratio: Floats
 
 
+def write_exports(directory: Path | str) -> list[Path]:
+    """Write the files beside the finished runs if the experiment asks for them (``exports: [...]``); return them.
+
+    Each file is written atomically and replaces an older one. InputError when the runs lack the required data.
+    """
+    results, written = open_results(directory), []
+    for file, content in export(results).items() if results.experiment.get("exports") else ():
+        written.append(Path(directory) / file)
+        with replacing(written[-1], "cannot write this file") as fresh:
+            fresh.write_bytes(content)
+    return written
+
+
 def export(results: Results) -> dict[str, bytes]:
     """Build the three CSV files of all finished runs, in the order of the plan."""
     tables: dict[str, list[list[object]]] = {file: [] for file in FILES}
     for run in results.finished:
-        gpus = _gpus(run)
-        for file, values in zip(FILES, curves(run, gpus), strict=True):
-            sizes = [gpus] if file == ALLOCATION else []
+        for file, values in zip(FILES, curves(run), strict=True):
+            sizes = [_gpus(run)] if file == ALLOCATION else []
             tables[file].append([*map(as_text, key(run)), *sizes, *cells(values)])
     percents = list(range(LAST_PERCENT + 1))
     return {
@@ -87,11 +102,6 @@ def key(run: Run) -> tuple[str, ...]:
     return tuple("" if value is None else str(value) for value in values)
 
 
-def curves_of(run: Run) -> Curves:
-    """Return the curves of one run (:func:`curves`)."""
-    return curves(run, _gpus(run))
-
-
 def cells(values: Floats) -> list[str]:
     """Format a curve, with empty cells at demand levels that were not reached."""
     return ["" if np.isnan(value) else str(value) for value in values.tolist()]
@@ -101,16 +111,15 @@ def _gpus(run: Run) -> int:
     return int(run.arrow("nodes", ["gpu_count"])["gpu_count"].to_numpy().sum())
 
 
-def curves(run: Run, gpus: int) -> Curves:
-    """Compute one run's curves for the given GPU capacity. Raise InputError when the experiment did not record
-    fragmentation."""
+def curves(run: Run) -> Curves:
+    """Compute one run's curves. Raise InputError when the experiment did not record fragmentation."""
     if "fragmentation" not in run.counts:
         raise InputError(
             "the runs have no table 'fragmentation', which load-curves needs",
             where=str(run.path),
             hint="write 'probes: [fragmentation]' into the experiment file",
         )
-    table = run.arrow("fragmentation", _COLUMNS)
+    table, gpus = run.arrow("fragmentation", _COLUMNS), _gpus(run)
     columns: list[Floats] = [table[name].to_numpy().astype(np.float64) for name in _COLUMNS]
     _, arrived, used, usable = (column[columns[0] > 0] for column in columns)
     idle = 1000 * gpus - used

@@ -18,8 +18,7 @@ from ksched.common.csv_files import read_text
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import is_number
-from ksched.report.export.load_curves import FILES, KEYS, LAST_PERCENT, cells, curves_of, key, original
-from ksched.report.views.series import runs_of
+from ksched.report.export.load_curves import FILES, KEYS, LAST_PERCENT, cells, curves, key, original
 
 PERCENTS = tuple(map(str, range(LAST_PERCENT + 1)))
 LAST_DIGITS = 1e-12
@@ -80,14 +79,14 @@ def compare_with(comparison: Comparison, folder: Path) -> Published:
     everywhere = set.intersection(*map(set, theirs.values()))
     compared = 0
     for workload in comparison.workloads:
-        for policy, runs in runs_of(comparison, workload).items():
+        for policy, runs in comparison.runs[workload].items():
             both = [run for run in runs if key(run) in everywhere]
             compared += len(both)
             if len(both) < len(runs):
                 only_ours[policy] += len(runs) - len(both)
-            curves = [curves_of(run) for run in both]
+            of_runs = [curves(run) for run in both]
             for number, file in enumerate(FILES if both else ()):
-                ours = pd.DataFrame([cells(of_run[number]) for of_run in curves], columns=PERCENTS)
+                ours = pd.DataFrame([cells(of_run[number]) for of_run in of_runs], columns=PERCENTS)
                 published = pd.DataFrame([theirs[file][key(run)] for run in both])[list(PERCENTS)]
                 labels = {"workload": workload, "policy": policy, "file": file}
                 agreement.append({**labels, "runs": len(both), **_agreement(ours, published)})

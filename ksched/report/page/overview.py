@@ -68,7 +68,7 @@ def scope(comparison: Comparison) -> str:
             opening = f"Values are those of {extent} {count} windows."
         sentences += [opening, *_wins(comparison)]
     if fixed:
-        aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ()))[0])
+        aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ())))
         subject = f"On {listed(fixed)}, the" if sentences else "The"
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")

@@ -88,8 +88,7 @@ def _across(comparison: Comparison, policy: str, column: Column) -> Statement | 
     if not len(selected):
         return None
     records = [{str(name): value for name, value in record.items()} for record in selected.to_dict("records")]
-    words = {"better": "better", "worse": "worse", "higher": "higher", "lower": "lower", "equal": "equal"}
-    words[INCOMPARABLE] = "incomparable"
+    words = {verdict: verdict for verdict in ("better", "worse", "higher", "lower", "equal", INCOMPARABLE)}
     words["undecided"] = "not significant"
     counts = Counter(dict.fromkeys(words.values(), 0))
     counts.update(words.get(row["verdict"]) or _untested(comparison, row) for row in records)

@@ -39,17 +39,15 @@ class Matrix:
     note: str = ""
 
 
-def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str], title: str = "") -> list[Matrix]:
+def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) -> list[Matrix]:
     """Tabulate policies against metrics, with differences from the baseline. Metrics (``name``, or one part of it,
     ``name.part``) that no run of the workload has, or that are 0 in all of them, are left out; a list with one table,
     or an empty one where nothing is left, so that it can be added to others."""
     columns = metric_columns(comparison, metrics, workload)
-    return [policy_table(comparison, columns, [workload], title)] if columns else []
+    return [policy_table(comparison, columns, [workload])] if columns else []
 
 
-def policy_table(
-    comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str], title: str = ""
-) -> Matrix:
+def policy_table(comparison: Comparison, columns: Sequence[Column], workloads: Sequence[str]) -> Matrix:
     """Tabulate one row per workload and policy, with one unit per column."""
     scales = {column: column_scale(comparison, [column], workloads) for column in columns}
     rows = [
@@ -57,7 +55,7 @@ def policy_table(
         for w in workloads
         for p in comparison.policies
     ]
-    return Matrix(title, [c.title for c in columns], rows, "workload: policy" if len(workloads) > 1 else "policy")
+    return Matrix("", [c.title for c in columns], rows, "workload: policy" if len(workloads) > 1 else "policy")
 
 
 def workload_table(comparison: Comparison, column: Column) -> Matrix:

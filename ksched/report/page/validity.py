@@ -111,9 +111,7 @@ def _lost(comparison: Comparison) -> list[str]:
 
 def _never_ran(comparison: Comparison) -> list[str]:
     """Warn about pods that were never scheduled although all could have been, with the reasons."""
-    if not comparison.timed:
-        return []
-    if not comparison.censoring["never_scheduled"].any():
+    if not comparison.timed or not comparison.censoring["never_scheduled"].any():
         return []
     messages: dict[str, list[str]] = {}
     for policy in comparison.policies:
@@ -156,10 +154,8 @@ def _same_outcome(comparison: Comparison) -> list[str]:
 
 
 def _replication(comparison: Comparison) -> list[str]:
-    notes = comparison.frame["note"].astype(str)
     decided = comparison.frame[comparison.frame["diff"] != 0]
-    single = bool(len(notes)) and bool((comparison.frame["n"] == 1).all())
-    if single:
+    if len(comparison.frame) and (comparison.frame["n"] == 1).all():
         return [f"One {comparison.replicate_name} only: there are no confidence intervals or significance tests."]
     if len(decided) and decided["note"].astype(str).str.startswith("no replication").all():
         if _measured_in_part(comparison, comparison.workloads):

@@ -22,7 +22,6 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
-from ksched.report.views.series import runs_of
 
 MOST_ROWS = 24
 MOST_BINS = 40
@@ -51,7 +50,7 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
     than the budget allows, or nothing to show.
     """
     size = _size(len(comparison.policies) * len(comparison.workloads))
-    runs = first_replicate(runs_of(comparison, workload))
+    runs = first_replicate(comparison.runs[workload])
     if size is None or not runs:
         return None
     tables = {policy: comparison.tables(run) for policy, run in runs.items()}
@@ -158,11 +157,6 @@ def _labels(nodes: pd.DataFrame, group: npt.NDArray[np.int64], rows: int) -> tup
         name = str(inside[0])
         labels.append(name if len(inside) == 1 else f"{name} +{len(inside) - 1}")
     return tuple(labels)
-
-
-def label_expression(labels: tuple[str, ...]) -> str:
-    """Build a Vega expression that turns a row's number into its label."""
-    return f"{json.dumps(list(labels))}[datum.value]"
 
 
 BAR_BUDGET = 400_000

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import end_seconds, seconds
 from ksched.report.data.occupancy import state_series
-from ksched.report.data.results import Run, RunTables
+from ksched.report.data.results import RunTables
 from ksched.report.views.shares import integral
 
 MEASURES = ("allocated", "imbalance", "stranded")
@@ -21,11 +21,6 @@ ROW_BUDGET = 12_000
 """Rows of curve data in one report; more curves get fewer points each, so that the file stays small."""
 
 Floats = npt.NDArray[np.float64]
-
-
-def runs_of(comparison: Comparison, workload: str) -> dict[str, list[Run]]:
-    """Map each policy to its finished runs on a workload, ordered by seed."""
-    return comparison.runs.get(workload, {})
 
 
 def points(comparison: Comparison, resources: int) -> int:
@@ -42,7 +37,7 @@ def progress(comparison: Comparison, workload: str) -> pd.DataFrame:
     arrived demand in percent of capacity. The curve ends where the first seed ends.
     """
     rows = []
-    by_policy = runs_of(comparison, workload)
+    by_policy = comparison.runs[workload]
     tables = {policy: [comparison.tables(run) for run in runs] for policy, runs in by_policy.items()}
     everything = [t for several in tables.values() for t in several]
     resources = list(dict.fromkeys(r for t in everything for r in t.resources))
@@ -139,7 +134,7 @@ def failures(comparison: Comparison, workload: str) -> pd.DataFrame:
     found = []
     for reason in reasons["part"].drop_duplicates():
         counts = runs.merge(reasons.loc[reasons["part"] == reason, ["run_id", "policy", "value"]], how="left")
-        counts["value"] = counts["value"].fillna(0.0)
+        counts["value"] = counts["value"].fillna(0.0)  # a reason that did not occur in a run counts 0 there
         summary = counts.groupby("policy", sort=False)["value"].agg(pods="mean", lo="min", hi="max").reset_index()
         found.append(summary.assign(reason=str(reason)))
     columns = ["policy", "reason", "pods", "lo", "hi"]
@@ -178,15 +173,8 @@ def _gain(frame: pd.DataFrame, policy: str, baseline: str, grid: Floats) -> Floa
 
 def unscheduled_table(comparison: Comparison, workload: str) -> pd.DataFrame:
     """Compute the mean unscheduled pods by reason (rows) and policy (columns), the most frequent reason first."""
-    rows = comparison.per_replay
-    selected = rows[(rows["workload"] == workload) & (rows["metric"] == "unscheduled_by_reason")]
-    if not len(selected):
-        return pd.DataFrame()
-    # A reason that did not occur in a run counts 0 there, so the mean is over all runs of the policy.
-    runs = rows[rows["workload"] == workload].groupby("policy", sort=False)["run_id"].nunique()
-    totals = selected.groupby(["part", "policy"], sort=False)["value"].sum().unstack(fill_value=0)
-    policies = [p for p in comparison.policies if p in runs.index]
-    means = totals.reindex(columns=policies, fill_value=0.0).div(runs[policies], axis=1)
+    means = failures(comparison, workload).pivot(index="reason", columns="policy", values="pods")
+    means = means[[policy for policy in comparison.policies if policy in means]]
     means = means[means.sum(axis=1) > 0].sort_index()
     return means.loc[means.sum(axis=1).sort_values(ascending=False, kind="stable").index]
 
@@ -217,7 +205,7 @@ def _binned(
     """Bin the runs that have ``table``, up to the time that ``until`` picks from their ends."""
     runs = {
         policy: [run for run in group if run.pending_time_meaningful and run.counts.get(table)]
-        for policy, group in runs_of(comparison, workload).items()
+        for policy, group in comparison.runs[workload].items()
     }
     end_us = until([run.t_end_us for group in runs.values() for run in group] or [0])
     if not end_us:

@@ -22,7 +22,6 @@ from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, workload_rows
 
 
-# Change the load through the arrival rate.
 def faster(tables: Tables, factor: float) -> Change:
     """Multiply the arrival rate by ``factor``, shifting each job as a whole. Node changes move likewise.
 

@@ -10,13 +10,10 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report.data.results import Results, RunTables
-from ksched.report.export.exports import write_exports
-from ksched.report.export.load_curves import curves, key
+from ksched.report.export.load_curves import curves, key, write_exports
 from ksched.report.metrics.registry import all_metrics
 
 from .fabricated import Effect, Plan, fabricate
-
-GPUS = 80  # 20 nodes with 4 each
 
 
 def read(path: Path) -> list[dict[str, str]]:
@@ -37,7 +34,7 @@ def test_every_finished_run_has_a_row_in_each_file_in_the_order_of_the_plan(load
 
 
 def test_a_column_is_the_mean_over_the_arrivals_at_that_percent(load_curves: Results) -> None:
-    found = curves(load_curves.finished[0], GPUS)
+    found = curves(load_curves.finished[0])
     # 4, 5 and 6 of 80 GPUs are 5%, 6.25% and 7.5%, which rounds to the even 8.
     assert found.allocated[[5, 6, 8]].tolist() == [5.0, 6.25, 7.5]
     assert found.fragments[5] == 0.75 * 95
@@ -45,7 +42,7 @@ def test_a_column_is_the_mean_over_the_arrivals_at_that_percent(load_curves: Res
 
 
 def test_where_no_arrival_is_at_a_percent_its_neighbours_count_and_arrival_zero_does_not(load_curves: Results) -> None:
-    found = curves(load_curves.finished[0], GPUS)
+    found = curves(load_curves.finished[0])
     assert found.allocated[7] == 6.88  # of 6.25 and 7.5
     assert found.allocated[0] == 1.25  # before the first arrival is no arrival
 
@@ -64,7 +61,7 @@ def test_runs_without_the_table_say_what_to_write(load_curves: Results) -> None:
     run = load_curves.finished[0]
     run.counts.pop("fragmentation")
     with pytest.raises(InputError, match="probes: \\[fragmentation\\]"):
-        curves(run, GPUS)
+        curves(run)
 
 
 def test_an_experiment_that_asks_for_nothing_gets_nothing(tmp_path: Path) -> None:

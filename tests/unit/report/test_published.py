@@ -13,8 +13,7 @@ from ksched.cli import main
 from ksched.errors import InputError
 from ksched.report import Comparison, compare, open_results, write_report
 from ksched.report.data.results import Results
-from ksched.report.export.exports import write_exports
-from ksched.report.export.load_curves import FILES
+from ksched.report.export.load_curves import FILES, write_exports
 from ksched.report.export.published import PERCENTS, compare_with, read, same
 from tests.unit.messages import Mentions
 

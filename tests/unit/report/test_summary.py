@@ -386,7 +386,7 @@ VARIES = [
 
 @pytest.mark.parametrize(("runs", "changing"), [v[1:] for v in VARIES], ids=[v[0] for v in VARIES])
 def test_what_the_seeds_vary(runs: list[Fingerprint], changing: list[str]) -> None:
-    assert seed_variation(runs)[0] == changing
+    assert seed_variation(runs) == changing
 
 
 def test_reasons_are_averaged_over_all_runs_of_a_policy(found: Comparison) -> None:

@@ -4,10 +4,9 @@ To add one, write such a function in a module of this package, and put it into :
 
     from ksched.report.analysis.comparison import Comparison
     from ksched.report.page.tables import Section, metric_table, part_table
-    from ksched.report.views.series import runs_of
 
     def users_section(comparison: Comparison, workload: str) -> Section | None:
-        waits = by_user(comparison, workload)          # a DataFrame made of result tables; see runs_of
+        waits = by_user(comparison, workload)          # a DataFrame made of result tables
         if not len(waits):
             return None                                # no run has any: the section is not there
         return Section(
@@ -24,7 +23,7 @@ To add one, write such a function in a module of this package, and put it into :
 It is called once for each workload (runs that share trace, cluster and all else but the policy and the seed), and its
 result appears on the page, or in that workload's part of it where there are several. ``metric_table`` has the policies'
 means and their differences to the baseline, and is empty where no run has the metrics; empty sections are omitted.
-``runs_of(comparison, workload)`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
+``comparison.runs[workload]`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
 tables, or None. The name of a figure is unique in the page and names its files.
 
 Sections start collapsed. The whole page is limited to 1,500 words: state the result in a sentence or two, and leave

@@ -14,7 +14,6 @@ from ksched.report.metrics.energy import energy_options
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Section, metric_table
-from ksched.report.views.series import runs_of
 
 
 def interruptions_section(comparison: Comparison, workload: str) -> Section:
@@ -40,7 +39,7 @@ _ENERGY = ("energy", "energy_price", "carbon", "power_final")
 
 def energy_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare energy use and list the assumptions."""
-    runs = [comparison.tables(of_policy[0]) for of_policy in runs_of(comparison, workload).values() if of_policy]
+    runs = [comparison.tables(of_policy[0]) for of_policy in comparison.runs[workload].values() if of_policy]
     options = energy_options(runs[0]) if runs else None
     if options is None:
         return None

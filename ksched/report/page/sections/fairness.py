@@ -12,7 +12,6 @@ from ksched.report.data.job_classes import CLASSES
 from ksched.report.page.numbers import listed, scale, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
 from ksched.report.page.terms import Significance, significance
-from ksched.report.views.series import runs_of
 from ksched.report.views.shares import OTHERS, shares_over_time
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
@@ -60,8 +59,8 @@ _FAIRNESS = ("jain_index", "finish_time_fairness_unfair", "deadline_misses")
 
 
 def owners_section(comparison: Comparison, workload: str) -> Section | None:
-    """Compare waiting time by owner, its fairness, and cluster shares over time."""
-    by = _owner_kind(comparison, workload)
+    """Compare waiting time, its fairness and cluster shares over time, by the first kind of owner that has several."""
+    by = next((by for by in ("tenant", "queue", "user") if len(_names(comparison, workload, by)) > 1), None)
     if by is None:
         return None
     shares = _shares(comparison, workload, by)
@@ -80,14 +79,6 @@ def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
     of_metric = (rows["metric"] == f"waiting_by_{by}_mean") & (rows["workload"] == workload)
     names = rows.loc[of_metric & rows["value"].notna(), "part"].drop_duplicates()
     return sorted(map(str, names), key=lambda name: name == OTHERS)
-
-
-def _owner_kind(comparison: Comparison, workload: str) -> str | None:
-    """Choose the first of tenant, queue and user that has several values."""
-    for by in ("tenant", "queue", "user"):
-        if len(_names(comparison, workload, by)) > 1:
-            return by
-    return None
 
 
 def _waits(comparison: Comparison, workload: str, by: str) -> Matrix:
@@ -127,7 +118,7 @@ def _longest(comparison: Comparison, workload: str, by: str) -> list[str]:
 def _shares(comparison: Comparison, workload: str, by: str) -> pd.DataFrame:
     """Return columns policy, seed, time_s, owner and share (%) of the first run of each policy."""
     frames = []
-    first = {policy: runs[0] for policy, runs in runs_of(comparison, workload).items()}
+    first = {policy: runs[0] for policy, runs in comparison.runs[workload].items()}
     last = max((run.t_end_us for run in first.values()), default=0) / 1e6
     for policy, run in first.items():
         over_time = shares_over_time(comparison.tables(run), by, points=_POINTS, until_s=last)

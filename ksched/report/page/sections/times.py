@@ -17,7 +17,7 @@ from ksched.report.data.results import RunTables
 from ksched.report.metrics.outcomes import job_seconds, pending_seconds
 from ksched.report.page.numbers import shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section
-from ksched.report.views.series import points, runs_of
+from ksched.report.views.series import points
 
 
 def times_section(comparison: Comparison, workload: str) -> Section:
@@ -28,12 +28,12 @@ def times_section(comparison: Comparison, workload: str) -> Section:
 def figures(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw the cumulative curves that have data."""
     drawn = []
-    if len(waits := waiting(comparison, workload)):
+    if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
         caption = "The curve ends below 100% if some pods never started. Band: range over replicates."
         spec = _curves(comparison, waits, "Wait (s)", "Pods (%)", lowest)
         drawn.append(Figure("pending", "CDF of wait per pod", caption, spec))
-    if len(done := completion(comparison, workload)):
+    if len(done := _distribution(comparison, workload, _jcts)):
         caption = "The curve ends below 100% if some jobs did not complete, as services never do."
         drawn.append(Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0)))
     return drawn
@@ -51,36 +51,32 @@ def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, l
 
 SHORTEST_S = 0.001
 """The lower limit of the logarithmic time axis; shorter times, including zero, are clamped to it."""
-COLUMNS = ["policy", "seconds", "share", "lo", "hi"]
 
 
-def waiting(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Compute the CDF of replicas' total wait: columns policy, seconds, share (%, mean over seeds), lo and hi
-    (extremes). Pods that were never bound keep a curve below 100%."""
-    return _distribution(comparison, workload, lambda run: (_floats(pending_seconds(run)), len(run.replicas)))
+def _waits(run: RunTables) -> tuple[Floats, int]:
+    return np.sort(pending_seconds(run)), len(run.replicas)
 
 
-def completion(comparison: Comparison, workload: str) -> pd.DataFrame:
-    """Return the same for the job completion time, in percent of all submitted jobs."""
-    return _distribution(comparison, workload, lambda run: (_floats(job_seconds(run)), len(run.job_records)))
-
-
-def _floats(seconds: pd.Series[float]) -> Floats:
-    return np.sort(seconds.to_numpy(dtype=np.float64))
+def _jcts(run: RunTables) -> tuple[Floats, int]:
+    return np.sort(job_seconds(run)), len(run.job_records)
 
 
 def _distribution(
     comparison: Comparison, workload: str, times: Callable[[RunTables], tuple[Floats, int]]
 ) -> pd.DataFrame:
-    """Compute a CDF; ``times`` returns a run's sorted seconds and its total number of pods or jobs."""
+    """Compute a CDF: columns policy, seconds, share (%, mean over seeds), lo and hi (extremes).
+
+    ``times`` returns a run's sorted seconds and its total number of pods or jobs. Those without a time keep a curve
+    below 100%.
+    """
     found = {
         policy: [times(comparison.tables(run).measured) for run in runs if run.pending_time_meaningful]
-        for policy, runs in runs_of(comparison, workload).items()
+        for policy, runs in comparison.runs[workload].items()
     }
     known = [seconds for several in found.values() for seconds, _ in several if len(seconds)]
     longest = max((float(seconds[-1]) for seconds in known), default=0.0)
     if longest <= SHORTEST_S:
-        return pd.DataFrame(columns=COLUMNS)
+        return pd.DataFrame()
     # The left end of the axis is where the first half percent is, so that the tail does not fill it.
     shortest = min(float(np.quantile(seconds, 0.005)) for seconds in known)
     grid = np.geomspace(min(max(shortest, SHORTEST_S), longest / 10), longest, 2 * points(comparison, 1))
@@ -110,7 +106,7 @@ def recorded_section(comparison: Comparison, workload: str) -> Section | None:
     """Tabulate simulated and recorded waits, if the trace has real start times."""
     rows = [
         {"policy": policy, **values}
-        for policy, runs in runs_of(comparison, workload).items()
+        for policy, runs in comparison.runs[workload].items()
         for run in runs
         if (values := _compare(comparison.tables(run)))
     ]
