@@ -43,7 +43,7 @@ def _pods(record: Record) -> Table:
     """List each pod's node and lifetime, or its reason for pending."""
     from rich.table import Table
 
-    from ksched.play.words import clock, reason
+    from ksched.play.picture import clock, reason
 
     waited = any(pod.waited_for for pod in record.pods.values())
     columns = ("pod", "node", "from", "to", *(("waited for",) if waited else ()))

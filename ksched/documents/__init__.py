@@ -4,10 +4,17 @@
 pydantic model. Both say what is wrong with the file, the line, the value as typed and what to write.
 """
 
-from ksched.documents.document import Document, load_documents, read_document, read_documents
-from ksched.documents.paths import KeyPath, dotted
+from ksched.documents.document import (
+    Document,
+    KeyPath,
+    decoded,
+    dotted,
+    load_documents,
+    read_document,
+    read_documents,
+    read_text,
+)
 from ksched.documents.pieces import each_document
-from ksched.documents.text import decoded, read_text
 from ksched.documents.validated import described, replaced_at, validated, wrong_value
 from ksched.documents.yaml_dialect import dump
 

@@ -1,10 +1,13 @@
-"""The documents of a file: plain data, and where each value stands."""
+"""The documents of a file: its text in any common encoding, its plain data, and where each value stands."""
 
 from __future__ import annotations
 
+import io
 import json
 import re
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,12 +15,26 @@ import yaml
 
 from ksched.documents import json_text, yaml_dialect
 from ksched.documents.json_text import JsonPlaces
-from ksched.documents.paths import KeyPath, dotted
-from ksched.documents.text import odd_space, read_text
 from ksched.documents.yaml_dialect import YamlPlaces
 from ksched.errors import InputError
 
+KeyPath = tuple[str | int, ...]
+"""The path of a value in a document: map keys and list positions from the top."""
+
+BYTE_ORDER_MARK: Final = "\ufeff"
 _JSON_FILES: Final = (".json", ".jsonl", ".ndjson")
+_KEY: Final = re.compile(r"[A-Za-z_$][A-Za-z0-9_${}-]*", re.ASCII)
+
+
+def dotted(path: Sequence[str | int]) -> str:
+    """Format a path as ``spec.containers[0].name``, with keys that have special characters in brackets."""
+    text = ""
+    for step in path:
+        if isinstance(step, str) and _KEY.fullmatch(step):
+            text += f".{step}" if text else step
+        else:
+            text += f"[{step}]"
+    return text
 
 
 def member(data: Any, step: str | int) -> bool:
@@ -211,4 +228,57 @@ def _remedy(problem: str, lines: Sequence[str], line: int) -> str | None:
         text = entry["text"]
         quoted = f'"{text}"' if '"' not in text else "'" + text.replace("'", "''") + "'"
         return f"put the text in quotes: {entry['key']}: {quoted}"
+    return None
+
+
+# --- text -------------------------------------------------------------------------------------------------------------
+
+
+def read_text(path: Path, what: str) -> str:
+    """Read a file in UTF-8, UTF-16 or UTF-32, with line ends as ``\\n``.
+
+    InputError when it cannot be read or is no text; ``what`` says in the message what it should have been ("manifest").
+    """
+    try:
+        data = path.read_bytes()
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "strerror", None) or str(error)
+        raise InputError(f"cannot read the {what}: {reason}", where=str(path)) from None
+    return decoded(data, what, str(path))
+
+
+def text_blocks(path: Path, size: int) -> Iterator[str]:
+    """Yield a file's text in blocks of ``size`` characters; raise UnicodeDecodeError if undecodable."""
+    with path.open("rb") as file:
+        encoding = json.detect_encoding(file.read(4))
+    with path.open(encoding=encoding) as text:
+        yield from iter(partial(text.read, size), "")
+
+
+def decoded(data: bytes, what: str, where: str) -> str:
+    """Decode ``data``; raise InputError as :func:`read_text` does."""
+    # A byte order mark names the encoding; without one the zero bytes of UTF-16 and UTF-32 do.
+    encoding = json.detect_encoding(data)
+    try:
+        text = io.TextIOWrapper(io.BytesIO(data), encoding=encoding).read()
+    except UnicodeDecodeError as error:
+        name = encoding.removesuffix("-sig").upper()
+        if name != "UTF-8":
+            raise InputError(f"the {what} is not valid {name} text (byte {error.start})", where=where) from None
+        line = data.count(b"\n", 0, error.start) + 1
+        raise InputError(
+            f"the {what} is not UTF-8 text (byte {error.start})", where=f"{where}:{line}", hint="save it as UTF-8"
+        ) from None
+    # Files joined by `cat` or `type` keep the marks of their parts.
+    return text.replace(f"\n{BYTE_ORDER_MARK}", "\n") if BYTE_ORDER_MARK in text else text
+
+
+def odd_space(text: str) -> str | None:
+    """Describe the first character that only looks like a space: "a no-break space (U+00A0)"."""
+    for character in text:
+        if character == "\t":
+            return "a tab"
+        if character not in " \n\r" and unicodedata.category(character) in ("Zs", "Cf"):
+            name = unicodedata.name(character, "invisible character").lower()
+            return f"a {name} (U+{ord(character):04X})"
     return None

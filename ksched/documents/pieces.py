@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from ksched.documents import json_text
-from ksched.documents.document import Document, load_documents, read_documents
-from ksched.documents.text import BYTE_ORDER_MARK, read_text, text_blocks
+from ksched.documents.document import BYTE_ORDER_MARK, Document, load_documents, read_documents, read_text, text_blocks
 from ksched.errors import InputError
 
 LONG: Final = 4_000_000

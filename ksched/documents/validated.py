@@ -9,9 +9,7 @@ from typing import Any, Final, Protocol, TypeVar, get_args
 from pydantic import BaseModel, ValidationError
 
 from ksched.common.nouns import did_you_mean
-from ksched.documents.document import member
-from ksched.documents.paths import KeyPath
-from ksched.documents.text import odd_space
+from ksched.documents.document import KeyPath, member, odd_space
 from ksched.errors import InputError
 
 _Model = TypeVar("_Model", bound=BaseModel)

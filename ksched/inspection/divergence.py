@@ -52,11 +52,10 @@ from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import SPAWN, begin_worker
+from ksched.inspection.diff import Row, compared
 from ksched.inspection.explain import RunExplainer
-from ksched.inspection.recall import bindings, recall
-from ksched.inspection.recorded_choices import Choice, RecordedChoices
+from ksched.inspection.recorded_choices import Choice, RecordedChoices, bindings, recall
 from ksched.inspection.reopen import RecordedRun, cells_of, check_known, read_table
-from ksched.inspection.side_by_side import Row, compared
 from ksched.result_directory.layout import ResultDirectory, read_json
 
 FILE = "divergence.json"

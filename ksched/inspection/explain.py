@@ -11,10 +11,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
-from ksched.inspection.pod_names import find_pod
-from ksched.inspection.recall import recall
-from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import RecordedRun, equals, find_run
+from ksched.inspection.recorded_choices import RecordedChoices, recall
+from ksched.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.inspection.session import RunSession
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
 from ksched.inspection.stored import (

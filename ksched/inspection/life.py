@@ -21,10 +21,8 @@ from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.errors import InputError
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
-from ksched.inspection.pod_names import find_pod
-from ksched.inspection.recall import ScheduleCheck, with_decisions
-from ksched.inspection.recorded_choices import RecordedChoices
-from ksched.inspection.reopen import RecordedRun, equals, find_run
+from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
+from ksched.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
 from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, job_events, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod

@@ -1,11 +1,13 @@
-"""Find a run in a result directory and read its stored tables."""
+"""Find a run in a result directory, read its stored tables, and find a pod in them."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -13,11 +15,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
+from ksched.common.nouns import did_you_mean, first_of
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
 from ksched.result_directory.axes import axis_values, check_axis, check_value
 from ksched.result_directory.layout import ResultDirectory
+from ksched.traces.specs import object_name
 
 RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
 
@@ -30,7 +34,7 @@ class RecordedRun:
     run_id: str
     axes: Mapping[str, str]
     recalled: pa.Table | None = field(default=None, repr=False)
-    """Replaces the empty table ``decisions``; see :mod:`ksched.inspection.recall`."""
+    """Replaces the empty table ``decisions``; see :mod:`ksched.inspection.recorded_choices`."""
 
     @property
     def omits_decisions(self) -> bool:
@@ -168,3 +172,62 @@ def open_table(folder: Path, name: str) -> Iterator[pq.ParquetFile]:
 def equals(column: str, value: int | str) -> RowFilter:
     """Select the rows that have ``value`` in ``column``."""
     return lambda batch: pc.equal(batch[column], value)
+
+
+_MOST_LISTED = 8
+
+
+def find_pod(run: RecordedRun, name: str) -> tuple[str, tuple[str, ...]]:
+    """Resolve a name to a pod. The name of a pod takes precedence over that of a job.
+
+    Of a job's pods, the one that was placed last is chosen; one that never was counts as later.
+
+    Returns:
+        The pod as ``namespace/name``, and a note that lists the job's pods if it has several.
+
+    Raises:
+        InputError: The run has no such pod or job, or several jobs had this name in the trace.
+    """
+    key = name if "/" in name else f"default/{name}"
+    if run.rows("pods", equals("pod", key), ["pod"]):
+        return key, ()
+    with open_table(run.folder, "pods") as file:
+        column = "job" if "job" in file.schema_arrow.names else "workload"  # the first releases recorded no job
+    job = _find_job(run, name, column)
+    pods = run.rows("pods", equals(column, job), ["pod", column, "t_scheduled_us"])
+    chosen = max(reversed(pods), key=lambda pod: inf if pod["t_scheduled_us"] is None else pod["t_scheduled_us"])["pod"]
+    names = list(dict.fromkeys(pod["pod"] for pod in pods))
+    if len(names) == 1:
+        return chosen, ()
+    return chosen, (f"The job {job} has {len(names)} pods: {first_of(names, _MOST_LISTED)}. This is {chosen}.",)
+
+
+def _find_job(run: RecordedRun, name: str, column: str) -> str:
+    """Match a job by its name in the tables, or by the trace's name from which that was made."""
+    table = read_table(run.folder, "pods", ["pod", column])
+    jobs: list[str] = pc.unique(table[column]).drop_null().to_pylist()
+    for spelling in dict.fromkeys((name, name.removeprefix("default/"))):
+        if spelling in jobs:
+            return spelling
+        if (renamed := object_name(spelling, 0)) == spelling:
+            continue
+        pattern = re.compile(re.escape(renamed.removesuffix("0")) + r"\d+")
+        found = list(filter(pattern.fullmatch, jobs))
+        if len(found) > 1:
+            raise InputError(
+                f"{name!r} may be any of the jobs {first_of(found, _MOST_LISTED)}",
+                where=str(run.folder),
+                hint="name one",
+            )
+        if found:
+            return found[0]
+    if "jobs" in run.facts["counts"] and (without_pods := run.rows("jobs", equals("job", name))):
+        reason = without_pods[0]["reason"] or "it was never created"
+        raise InputError(f"the job {name!r} has no pod in the run {run.label}: {reason}", where=str(run.folder))
+    key = name if "/" in name else f"default/{name}"
+    pods = {*table["pod"].to_pylist(), *(f"default/{job}" for job in jobs)}
+    raise InputError(
+        f"there is no pod {key!r} and no job of that name in the run {run.label}",
+        where=str(run.folder),
+        hint=did_you_mean(key, pods) or "the columns `pod` and `job` of the table `pods` list them",
+    )

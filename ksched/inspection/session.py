@@ -23,8 +23,7 @@ from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin, with_args, with_plugin, with_weights
-from ksched.inspection.recall import ScheduleCheck, with_decisions
-from ksched.inspection.recorded_choices import RecordedChoices
+from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
 from ksched.runs.run_spec import RunOutput, RunSpec

@@ -20,8 +20,7 @@ from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
-from ksched.play.observer import Observer
-from ksched.play.record import Record, Request
+from ksched.play.record import Observer, Record, Request
 from ksched.play.remarks import (
     inactive_autoscalers,
     invalid_loads,

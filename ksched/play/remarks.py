@@ -14,8 +14,8 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import EPHEMERAL_STORAGE, allocatable_amounts, pod_requests
 from ksched.objects.wellknown import RUNNING
+from ksched.play.picture import clock
 from ksched.play.record import Record
-from ksched.play.words import clock
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from ksched.conformance.cases import evaluate_case
 from ksched.contract import clusters
-from ksched.contract.pod_rules import pod_affinity, spread_constraints
+from ksched.contract.clusters import pod_affinity, spread_constraints
 from ksched.objects import Quantity
 from ksched.objects.gpu import GPU_MILLI
 from ksched.testing.strategies import Drawn

@@ -1,22 +1,47 @@
-"""Rules for the containers of a pod: regular, init and ephemeral ones."""
+"""Rules for the containers of a pod (regular, init and ephemeral ones), with their probes and lifecycle hooks."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from ksched.objects.core.settings import ContainerResizePolicy, ContainerRestartRuleOnExitCodes
+from ksched.objects.core.settings import (
+    ContainerResizePolicy,
+    ContainerRestartRuleOnExitCodes,
+    ExecAction,
+    HTTPGetAction,
+    Lifecycle,
+    LifecycleHandler,
+    SleepAction,
+    TCPSocketAction,
+)
 from ksched.objects.resources import is_sidecar
 from ksched.objects.validation import names
 from ksched.objects.validation.environment import check_variable_sources, check_variables
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.validation.probes import check_lifecycle, check_probes
 from ksched.objects.validation.quantities import check_requirements
 from ksched.objects.validation.security import check_container_security
-from ksched.objects.validation.values import PROTOCOLS, check, check_relative, check_required, read
+from ksched.objects.validation.values import (
+    PROTOCOLS,
+    check,
+    check_not_negative,
+    check_port,
+    check_relative,
+    check_required,
+    http_header,
+    read,
+)
 
 if TYPE_CHECKING:
-    from ksched.objects.core.pod import Container, ContainerPort, EphemeralContainer, PodSpec, VolumeMount
+    from ksched.objects.core.pod import (
+        Container,
+        ContainerPort,
+        EphemeralContainer,
+        GRPCAction,
+        PodSpec,
+        Probe,
+        VolumeMount,
+    )
     from ksched.objects.core.volumes import Volume
 
 _PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
@@ -304,3 +329,87 @@ def check_devices(errors: FieldErrors, path: str, container: Container, volumes:
             errors.invalid(f"{at}.devicePath", place, "must not already exist as a path in volumeMounts")
         if name:
             names_seen.add(name)
+
+
+_SCHEMES: Final = ("HTTP", "HTTPS")
+
+
+def check_probes(errors: FieldErrors, path: str, container: Container) -> None:
+    """Validate all probes of a container."""
+    if container.liveness_probe is not None:
+        _check_probe(errors, f"{path}.livenessProbe", container.liveness_probe)
+        _check_successes(errors, f"{path}.livenessProbe", container.liveness_probe)
+    if container.readiness_probe is not None:
+        at, seconds = f"{path}.readinessProbe", container.readiness_probe.termination_grace_period_seconds
+        _check_probe(errors, at, container.readiness_probe)
+        if seconds is not None:
+            errors.invalid(f"{at}.terminationGracePeriodSeconds", seconds, "must not be set for readinessProbes")
+    if container.startup_probe is not None:
+        _check_probe(errors, f"{path}.startupProbe", container.startup_probe)
+        _check_successes(errors, f"{path}.startupProbe", container.startup_probe)
+
+
+def _check_probe(errors: FieldErrors, path: str, probe: Probe) -> None:
+    handlers = {"exec": probe.exec, "httpGet": probe.http_get, "tcpSocket": probe.tcp_socket, "grpc": probe.grpc}
+    _check_handlers(errors, path, handlers, None)
+    check_not_negative(errors, path, probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
+    check_not_negative(errors, path, probe, "success_threshold", "failure_threshold")
+    seconds = probe.termination_grace_period_seconds
+    if seconds is not None and seconds <= 0:
+        errors.invalid(f"{path}.terminationGracePeriodSeconds", seconds, "must be greater than 0")
+
+
+def _check_successes(errors: FieldErrors, path: str, probe: Probe) -> None:
+    if probe.success_threshold not in (None, 1):
+        errors.invalid(f"{path}.successThreshold", probe.success_threshold, "must be 1")
+
+
+def check_lifecycle(errors: FieldErrors, path: str, written: Any, grace_seconds: int | None) -> None:
+    """Validate a container's hooks against its grace period."""
+    lifecycle = read(errors, path, Lifecycle, written)
+    if lifecycle is None:
+        return
+    if lifecycle.post_start is not None:
+        _check_hook(errors, f"{path}.postStart", lifecycle.post_start, grace_seconds)
+    if lifecycle.pre_stop is not None:
+        _check_hook(errors, f"{path}.preStop", lifecycle.pre_stop, grace_seconds)
+
+
+def _check_hook(errors: FieldErrors, path: str, hook: LifecycleHandler, grace_seconds: int | None) -> None:
+    handlers = {"exec": hook.exec, "httpGet": hook.http_get, "tcpSocket": hook.tcp_socket, "sleep": hook.sleep}
+    _check_handlers(errors, path, handlers, grace_seconds)
+
+
+_Handler = ExecAction | HTTPGetAction | TCPSocketAction | SleepAction
+
+
+def _check_handlers(
+    errors: FieldErrors, path: str, handlers: Mapping[str, _Handler | GRPCAction | None], grace_seconds: int | None
+) -> None:
+    given = {field: handler for field, handler in handlers.items() if handler is not None}
+    errors.present(path, given, "must specify a handler type")
+    for position, (field, handler) in enumerate(given.items()):
+        at = f"{path}.{field}"
+        if position:
+            errors.forbidden(at, "may not specify more than 1 handler type")
+        elif isinstance(handler, ExecAction):
+            errors.present(f"{at}.command", handler.command)
+        elif isinstance(handler, HTTPGetAction):
+            _check_http_get(errors, at, handler)
+        elif isinstance(handler, SleepAction):
+            _check_sleep(errors, at, handler.seconds or 0, grace_seconds)
+        else:
+            check_port(errors, f"{at}.port", handler.port)
+
+
+def _check_http_get(errors: FieldErrors, path: str, action: HTTPGetAction) -> None:
+    check_port(errors, f"{path}.port", action.port)
+    errors.one_of(f"{path}.scheme", action.scheme, _SCHEMES)
+    for header in action.http_headers:
+        check(errors, f"{path}.httpHeaders", header.name or "", http_header)
+
+
+def _check_sleep(errors: FieldErrors, path: str, seconds: int, grace_seconds: int | None) -> None:
+    if grace_seconds is not None and not 0 <= seconds <= grace_seconds:
+        detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_seconds})"
+        errors.invalid(path, seconds, detail)

@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.cacher import ADDED, ERROR, WatchEvent
 from ksched.cluster.apiserver.errors import ApiError, bad_request
-from ksched.cluster.apiserver.selection import Selection
+from ksched.cluster.apiserver.selection import LabelTest, Selection
 from ksched.objects.machinery.meta import KubeObject
+from ksched.objects.machinery.selectors import requirement_matches
+from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.serve.backend import Backend
 from ksched.serve.codecs.encoding import encode
 from ksched.serve.codecs.negotiation import Form
-from ksched.serve.handlers.selectors import parse_labels
 from ksched.serve.messages import Request, Response, failure
 from ksched.serve.registry.resources import Served
 
@@ -316,3 +317,12 @@ def _revision(text: str | None, *, watch: bool = False) -> int:
         message = f'resourceVersion: Invalid value: "{text}": strconv.ParseUint: parsing "{text}": invalid syntax'
         raise errors.internal(message) if watch else bad_request(f"invalid resource version: {message}")
     return int(text or 0)
+
+
+def parse_labels(text: str) -> LabelTest:
+    """Parse a label selector into a predicate, or raise ApiError 400."""
+    try:
+        requirements = parse_selector(text)
+    except ValueError as error:
+        raise bad_request(str(error)) from None
+    return lambda labels: all(requirement_matches(op, values, labels.get(key)) for key, op, values in requirements)

@@ -14,9 +14,7 @@ from ksched.serve.handlers.subresources import Subresources
 from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
 from ksched.serve.handlers.writing import Writer
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
-from ksched.serve.registry import pod_groups
-from ksched.serve.registry.definitions import Definitions
-from ksched.serve.registry.pod_groups import install_definition
+from ksched.serve.registry.definitions import GROUP, Definitions, install_definition, serve_pod_groups
 from ksched.serve.registry.resources import Catalogue, Served
 
 _MAX_BYTES = 3 * 1024 * 1024
@@ -42,8 +40,8 @@ class RequestHandler:
         self.catalogue = Catalogue(backend.api)
         extensions = [metrics.GROUP] if usage else []
         if any(scheduler.objects.pod_groups is not None for scheduler in backend.cluster.schedulers):
-            pod_groups.serve_pod_groups(self.catalogue)
-            extensions.append(pod_groups.GROUP)
+            serve_pod_groups(self.catalogue)
+            extensions.append(GROUP)
         self.definitions = Definitions(backend.api, backend.cluster.clock, self.catalogue, extensions)
         install_definition(backend.cluster)
         self.reader = Reader(backend)

@@ -24,8 +24,7 @@ from ksched.serve.patch.managed_fields import (
     settable,
     without_system_fields,
 )
-from ksched.serve.patch.typed_checks import mistakes
-from ksched.serve.patch.typed_values import compare, fields_of, merged, with_structs, without
+from ksched.serve.patch.typed_values import compare, fields_of, merged, mistakes, with_structs, without
 from ksched.serve.registry.resources import Served
 from ksched.serve.schema.shapes import Shape, shape_of_object
 

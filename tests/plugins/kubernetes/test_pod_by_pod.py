@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, given, settings
 from pod_by_pod import affinity_scores, affinity_verdicts, spread_scores, spread_verdicts
 
 from ksched.contract import clusters
-from ksched.contract.pod_rules import pod_affinity, spread_constraints
+from ksched.contract.clusters import pod_affinity, spread_constraints
 from ksched.contract.probe import Probe
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.testing import make_node, make_pod, node_affinity, term

@@ -18,7 +18,7 @@ from ksched.live.scheduler import Lines, LiveScheduler, first_error
 from ksched.serve.backend import Backend, RealTime
 from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, failure
-from ksched.serve.registry.pod_groups import serve_pod_groups
+from ksched.serve.registry.definitions import serve_pod_groups
 from ksched.testing import make_node
 
 WAIT_S = 20

@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.inspection import divergence
-from ksched.inspection.recall import recall
+from ksched.inspection.recorded_choices import recall
 from ksched.inspection.reopen import find_run
 from tests.unit.experiments.small import S, experiment_file, make_trace
 
