@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from collections import OrderedDict, deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -13,6 +13,7 @@ from ksched.cluster.apiserver import errors
 from ksched.cluster.apiserver.cacher import ADDED, ERROR, WatchEvent
 from ksched.cluster.apiserver.errors import ApiError, bad_request
 from ksched.cluster.apiserver.selection import LabelTest, Selection
+from ksched.cluster.apiserver.server import ObjectList
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.selector_syntax import parse_selector
@@ -21,7 +22,7 @@ from ksched.serve.backend import Backend
 from ksched.serve.codecs.encoding import encode
 from ksched.serve.codecs.negotiation import Form
 from ksched.serve.messages import Request, Response, failure
-from ksched.serve.registry.resources import Served
+from ksched.serve.registry.resources import Served, Target
 
 _MAX_SNAPSHOTS = 64
 """Maximum number of cached paginated lists. The least recently read is evicted first."""
@@ -40,43 +41,33 @@ class Page(NamedTuple):
     remaining: int = 0
 
 
-class _ListSnapshot(NamedTuple):
-    items: Sequence[Any]
-    """All objects of the resource and namespace, in order."""
-    resource_version: str
-
-
 class Pages:
     """Snapshots of paginated lists, which keep later pages consistent with the first even after etcd compacts."""
 
     def __init__(self) -> None:
-        self._snapshots: OrderedDict[str, _ListSnapshot] = OrderedDict()
-
-    def first(self, items: Sequence[Any], resource_version: str, selection: Selection, limit: int) -> Page:
-        """Return the first page of a list that was read whole."""
-        return self._cut(_ListSnapshot(items, resource_version), 0, selection, limit)
+        self._snapshots: OrderedDict[str, ObjectList] = OrderedDict()
 
     async def following(
-        self, token: str, selection: Selection, limit: int, read: Callable[[int], Awaitable[Any]]
+        self, token: str, selection: Selection, limit: int, read: Callable[[int], Awaitable[ObjectList]]
     ) -> Page:
         """Return the page for a continue token. ``read(revision)`` reloads an evicted list."""
         revision, start = _read(token)
         snapshot = self._snapshots.pop(token, None)
         if snapshot is None:
             try:
-                found = await read(revision)
+                snapshot = await read(revision)
             except ApiError as error:
                 if "compacted" in error.message:
                     raise ApiError(410, "Expired", _EXPIRED) from None
                 raise
-            snapshot = _ListSnapshot(found.items, found.resource_version)
         else:
             self._keep(token, snapshot)  # the client may ask again
         offset = next((i for i, item in enumerate(snapshot.items) if _sort_key(item) > start), len(snapshot.items))
-        return self._cut(snapshot, offset, selection, limit)
+        return self.cut(snapshot, offset, selection, limit)
 
-    def _cut(self, snapshot: _ListSnapshot, offset: int, selection: Selection, limit: int) -> Page:
-        items, version = snapshot
+    def cut(self, snapshot: ObjectList, offset: int, selection: Selection, limit: int) -> Page:
+        """Return the page from ``offset`` on. ``snapshot`` lists all objects of the resource and namespace."""
+        items, version = snapshot.items, snapshot.resource_version
         found: list[Any] = []
         for index in range(offset, len(items)):
             if limit and len(found) == limit:
@@ -87,7 +78,7 @@ class Pages:
                 found.append(items[index])
         return Page(found, version)
 
-    def _keep(self, token: str, snapshot: _ListSnapshot) -> None:
+    def _keep(self, token: str, snapshot: ObjectList) -> None:
         self._snapshots[token] = snapshot
         if len(self._snapshots) > _MAX_SNAPSHOTS:
             self._snapshots.popitem(last=False)
@@ -140,17 +131,17 @@ class Reader:
         self._backend = backend
         self._pages = Pages()
 
-    async def get(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
+    async def get(self, target: Target, request: Request) -> Response:
         """Get one object."""
-        form = Form(request)
+        served, form = target.served, Form(request)
         await self._await_revision(_revision(request.option("resourceVersion")))
-        found = await self._backend.ask(self._backend.api.get, served.model, namespace, name)
+        found = await self._backend.ask(self._backend.api.get, served.model, target.namespace, target.name)
         return form.response(200, served, [served.encode(found)], None)
 
-    async def list(self, served: Served, namespace: str | None, request: Request) -> Response:
+    async def list(self, target: Target, request: Request) -> Response:
         """List objects, with pagination if requested."""
-        form = Form(request)
-        selection = selection_of(served.model, namespace, request)
+        served, form = target.served, Form(request)
+        selection = selection_of(served.model, target.namespace, request)
         return listed(form, served, selection, await self.page(served, selection, request))
 
     async def page(self, served: Served, selection: Selection, request: Request) -> Page:
@@ -170,7 +161,7 @@ class Reader:
         await self._await_revision(revision)
         exact = request.option("resourceVersionMatch") == "Exact" or (limit and revision)
         found = await read(revision if exact else 0)
-        return self._pages.first(found.items, found.resource_version, selection, limit)
+        return self._pages.cut(found, 0, selection, limit)
 
     async def _read(self, served: Served, namespace: str | None, revision: int) -> Any:
         """Read all objects of a resource and namespace at a revision; 0 means the latest."""
@@ -189,10 +180,10 @@ class Reader:
             cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
             raise ApiError(504, "Timeout", message, {"causes": [cause]}, retry_after=1)
 
-    def watch(self, served: Served, namespace: str | None, request: Request) -> Response:
+    def watch(self, target: Target, request: Request) -> Response:
         """Stream changes."""
-        form = Form(request)
-        selection = selection_of(served.model, namespace, request)
+        served, form = target.served, Form(request)
+        selection = selection_of(served.model, target.namespace, request)
         _check_list_options(request, watch=True)
         version = request.option("resourceVersion")
         timeout = min(int(request.option("timeoutSeconds") or _LONGEST_WATCH_S), _LONGEST_WATCH_S)

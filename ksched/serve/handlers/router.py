@@ -2,33 +2,22 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.serve.backend import Backend
 from ksched.serve.discovery.documents import Document
-from ksched.serve.handlers import metrics, reviews
+from ksched.serve.handlers import metrics, reviews, subresources
 from ksched.serve.handlers.metrics import Metrics
 from ksched.serve.handlers.reading import Reader
-from ksched.serve.handlers.subresources import Subresources
 from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
 from ksched.serve.handlers.writing import Writer
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
 from ksched.serve.registry.definitions import GROUP, Definitions, install_definition, serve_pod_groups
-from ksched.serve.registry.resources import Catalogue, Served
+from ksched.serve.registry.resources import Catalogue, Target
 
 _MAX_BYTES = 3 * 1024 * 1024
 """Larger bodies are refused, as upstream's api-server does."""
-
-
-class Target(NamedTuple):
-    """The target of a request path."""
-
-    served: Served
-    namespace: str | None
-    name: str | None
-    subresource: str | None
-    watch: bool = False
+_VERBS = {"GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+_COLLECTION_VERBS = {"GET": "list", "POST": "create", "DELETE": "deletecollection"}
 
 
 class RequestHandler:
@@ -45,8 +34,16 @@ class RequestHandler:
         self.definitions = Definitions(backend.api, backend.cluster.clock, self.catalogue, extensions)
         install_definition(backend.cluster)
         self.reader = Reader(backend)
-        self.writer = Writer(backend, self.reader)
-        self.subresources = Subresources(backend)
+        writer = Writer(backend, self.reader)
+        self._handlers = {
+            "get": self.reader.get,
+            "list": self.reader.list,
+            "create": writer.create,
+            "update": writer.update,
+            "patch": writer.patch,
+            "delete": writer.delete,
+            "deletecollection": writer.delete_many,
+        }
 
     async def answer(self, request: Request) -> Response:
         """Handle a request, converting errors to responses."""
@@ -80,53 +77,30 @@ class RequestHandler:
         return response
 
     async def _answer_whole(self, target: Target, request: Request) -> Response:
-        served, namespace, name = target.served, target.namespace, target.name
-        method, verbs = request.method, served.resource.verbs
-        if served.resource.namespaced and namespace is None and method != "GET":
+        resource, method = target.served.resource, request.method
+        if resource.namespaced and target.namespace is None and method != "GET":
             raise wrong_method()
-        if served.resource.kind == "Binding" and method == "POST":
-            return await self.subresources.bind(served, namespace, "", request)
-        if served.resource.kind in reviews.ANSWERS and method == "POST":
-            return reviews.answer(served, request)
-        if name is None:
-            if method == "GET" and (target.watch or request.option("watch") in ("true", "1")):
-                return self.reader.watch(served, namespace, request)
-            if method == "GET" and "list" in verbs:
-                return await self.reader.list(served, namespace, request)
-            if method == "POST" and "create" in verbs:
-                return await self.writer.create(served, namespace, request)
-            if method == "DELETE" and "deletecollection" in verbs:
-                return await self.writer.delete_many(served, namespace, request)
+        if resource.kind == "Binding" and method == "POST":
+            return await subresources.bind(self.backend, target._replace(name=""), request)
+        if resource.kind in reviews.ANSWERS and method == "POST":
+            return reviews.answer(target.served, request)
+        if method == "GET" and not target.name and (target.watch or request.option("watch") in ("true", "1")):
+            return self.reader.watch(target, request)
+        verb = (_VERBS if target.name else _COLLECTION_VERBS).get(method)
+        if verb not in resource.verbs:
             raise wrong_method()
-        if method == "GET" and "get" in verbs:
-            return await self.reader.get(served, namespace, name, request)
-        if method == "PUT" and "update" in verbs:
-            return await self.writer.update(served, namespace, name, None, request)
-        if method == "PATCH" and "patch" in verbs:
-            return await self.writer.patch(served, namespace, name, None, request)
-        if method == "DELETE" and "delete" in verbs:
-            return await self.writer.delete(served, namespace, name, request)
-        raise wrong_method()
+        return await self._handlers[verb](target, request)
 
     async def _answer_part(self, target: Target, request: Request) -> Response:
-        served, namespace, name, part = target.served, target.namespace, target.name, target.subresource
-        assert name is not None and part is not None
-        method = request.method
-        if part not in served.resource.subresources:
+        part, method = target.subresource, request.method
+        if part not in target.served.resource.subresources:
             raise not_served()
-        handler = self.subresources.handler(method, part)
-        if handler is not None:
-            return await handler(self.subresources, served, namespace, name, request)
-        if part not in _WHOLE:
+        if (method, part) in subresources.HANDLERS:
+            return await subresources.HANDLERS[method, part](self.backend, target, request)
+        if part not in _WHOLE or method not in ("GET", "PUT", "PATCH"):
             raise wrong_method()
-        part = _PARTS_OF_STATUS.get(part, part)
-        if method == "GET":
-            return await self.reader.get(served, namespace, name, request)
-        if method == "PUT":
-            return await self.writer.update(served, namespace, name, part, request)
-        if method == "PATCH":
-            return await self.writer.patch(served, namespace, name, part, request)
-        raise wrong_method()
+        target = target._replace(subresource=_PARTS_OF_STATUS.get(part, part))
+        return await self._handlers[_VERBS[method]](target, request)
 
     def _target(self, path: str) -> Target | None:
         """Resolve a path. Return None if it is not a resource path; raise ApiError 404 for an unknown resource."""
@@ -150,8 +124,7 @@ class RequestHandler:
         served = self.catalogue.find(group, version, rest[0])
         if served is None or (namespace is not None and not served.resource.namespaced):
             raise not_served()
-        name, part = (*rest[1:], None, None)[:2]
-        return Target(served, namespace, name, part, watch)
+        return Target(served, namespace, rest[1] if rest[1:] else "", rest[2] if rest[2:] else None, watch)
 
 
 def check_size(body: int) -> None:

@@ -26,121 +26,86 @@ from ksched.serve.handlers.writing import WriteOptions, read_delete_options, wri
 from ksched.serve.messages import Request, Response, status, wrong_method
 from ksched.serve.patch.patches import Patch, form_of
 from ksched.serve.patch.tracking import SCALE, scale_of, scaled
-from ksched.serve.registry.resources import Served
+from ksched.serve.registry.resources import Served, Target
 from ksched.serve.schema import type_of
 
-Handler = Callable[["Subresources", Served, "str | None", str, Request], Awaitable[Response]]
+
+async def get_scale(backend: Backend, target: Target, request: Request) -> Response:
+    found = await backend.ask(backend.api.get, target.served.model, target.namespace, target.name)
+    return _scale(target.served, found, request)
 
 
-class Subresources:
-    """Handler of subresource requests."""
+async def put_scale(backend: Backend, target: Target, request: Request) -> Response:
+    options = write_options(request, "UpdateOptions")
+    document, _ = read_as(request, "Scale", "autoscaling/v1", SCALE, options.validation)
+    return await _set_scale(backend, target, lambda scale: document, request, options)
 
-    def __init__(self, backend: Backend) -> None:
-        self._backend = backend
 
-    def handler(self, method: str, name: str) -> Handler | None:
-        """Return the handler for a method and subresource, or None."""
-        return _HANDLERS.get((method, name))
+async def patch_scale(backend: Backend, target: Target, request: Request) -> Response:
+    patch = Patch(request.body, form_of(request, SCALE))
+    options = write_options(request, "UpdateOptions")
+    return await _set_scale(backend, target, lambda scale: patch.apply(scale, SCALE), request, options)
 
-    async def get_scale(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        found = await self._backend.ask(self._backend.api.get, served.model, namespace, name)
-        return _scale(served, found, request)
 
-    async def put_scale(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        options = write_options(request, "UpdateOptions")
-        document, _ = read_as(request, "Scale", "autoscaling/v1", SCALE, options.validation)
-        return await self._set_scale(served, namespace, name, lambda scale: document, request, options)
+async def _set_scale(
+    backend: Backend,
+    target: Target,
+    wanted: Callable[[dict[str, Any]], dict[str, Any]],
+    request: Request,
+    options: WriteOptions,
+) -> Response:
+    served, name, api = target.served, target.name, backend.writing(dry_run=options.dry_run)
 
-    async def patch_scale(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        patch = Patch(request.body, form_of(request, SCALE))
-        options = write_options(request, "UpdateOptions")
-        return await self._set_scale(served, namespace, name, lambda scale: patch.apply(scale, SCALE), request, options)
+    def change(current: Any) -> Any:
+        scale = wanted(scale_of(served, current))
+        replicas = (scale.get("spec") or {}).get("replicas") or 0
+        if replicas < 0:
+            raise errors.invalid_value(
+                "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
+            )
+        meta = scale.get("metadata") or {}
+        given = current.metadata.replaced(resource_version=meta.get("resourceVersion"), uid=meta.get("uid"))
+        api.check_preconditions(current.replaced(metadata=given), current)
+        return scaled(served, current, replicas, request.manager)
 
-    async def _set_scale(
-        self,
-        served: Served,
-        namespace: str | None,
-        name: str,
-        wanted: Callable[[dict[str, Any]], dict[str, Any]],
-        request: Request,
-        options: WriteOptions,
-    ) -> Response:
-        api = self._backend.writing(dry_run=options.dry_run)
+    stored = await backend.ask(api.patch, served.model, target.namespace, name, change, None, None)
+    return _scale(served, stored, request)
 
-        def change(current: Any) -> Any:
-            scale = wanted(scale_of(served, current))
-            replicas = (scale.get("spec") or {}).get("replicas") or 0
-            if replicas < 0:
-                raise errors.invalid_value(
-                    "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
-                )
-            meta = scale.get("metadata") or {}
-            given = current.metadata.replaced(resource_version=meta.get("resourceVersion"), uid=meta.get("uid"))
-            api.check_preconditions(current.replaced(metadata=given), current)
-            return scaled(served, current, replicas, request.manager)
 
-        stored = await self._backend.ask(api.patch, served.model, namespace, name, change, None, None)
-        return _scale(served, stored, request)
+async def bind(backend: Backend, target: Target, request: Request) -> Response:
+    """Handle a POST of a Binding, to a pod's own path or to the collection of bindings."""
+    options = write_options(request, "CreateOptions")
+    binding, _ = read_as(request, "Binding", "v1", type_of("core/v1.Binding"), options.validation)
+    meta, node = binding.get("metadata") or {}, binding.get("target") or {}
+    if target.name and meta.get("name") != target.name:
+        raise bad_request("name in URL does not match name in Binding object")
+    violated = FieldErrors()
+    if node.get("kind") not in (None, "", "Node"):
+        violated.unsupported("target.kind", node["kind"], ("Node", "<empty>"))
+    if not node.get("name"):
+        violated.required("target.name")
+    if violated:
+        raise errors.internal(violated.text)
+    api = backend.writing(dry_run=options.dry_run)
+    wanted = Assignment(node["name"], meta.get("uid"), meta.get("annotations"), meta.get("labels"))
+    await backend.ask(api.bind, target.namespace, meta.get("name") or target.name, wanted)
+    return Response(201, status(201, code=201))
 
-    async def bind(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """Handle a POST of a Binding, to a pod's own path or to the collection of bindings."""
-        options = write_options(request, "CreateOptions")
-        binding, _ = read_as(request, "Binding", "v1", type_of("core/v1.Binding"), options.validation)
-        meta, target = binding.get("metadata") or {}, binding.get("target") or {}
-        if name and meta.get("name") != name:
-            raise bad_request("name in URL does not match name in Binding object")
-        violated = FieldErrors()
-        if target.get("kind") not in (None, "", "Node"):
-            violated.unsupported("target.kind", target["kind"], ("Node", "<empty>"))
-        if not target.get("name"):
-            violated.required("target.name")
-        if violated:
-            raise errors.internal(violated.text)
-        api = self._backend.writing(dry_run=options.dry_run)
-        wanted = Assignment(target["name"], meta.get("uid"), meta.get("annotations"), meta.get("labels"))
-        await self._backend.ask(api.bind, namespace, meta.get("name") or name, wanted)
-        return Response(201, status(201, code=201))
 
-    async def evict(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """Handle a POST of an Eviction."""
-        options = write_options(request, "CreateOptions")
-        eviction, _ = read_as(request, "Eviction", "policy/v1", type_of("policy/v1.Eviction"), options.validation)
-        if (eviction.get("metadata") or {}).get("name") != name:
-            raise bad_request("name in URL does not match name in Eviction object")
-        how, dry_run = read_delete_options(eviction.get("deleteOptions") or {})
-        api = self._backend.writing(dry_run=dry_run or options.dry_run)
-        await self._backend.ask(api.evict, namespace, name, how)
-        return Response(201, status(201, code=201))
-
-    async def token(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """Handle a POST of a TokenRequest."""
-        return await issue_token(self._backend, namespace, name, request)
-
-    async def log(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """Get a pod's log."""
-        return await read_log(self._backend, namespace, name, request)
-
-    async def proxy(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
-        """Proxy a GET to a Service."""
-        if served.resource.kind != "Service":
-            raise wrong_method()
-        return await proxy_service(self._backend, namespace, name, request)
+async def evict(backend: Backend, target: Target, request: Request) -> Response:
+    """Handle a POST of an Eviction."""
+    options = write_options(request, "CreateOptions")
+    eviction, _ = read_as(request, "Eviction", "policy/v1", type_of("policy/v1.Eviction"), options.validation)
+    if (eviction.get("metadata") or {}).get("name") != target.name:
+        raise bad_request("name in URL does not match name in Eviction object")
+    how, dry_run = read_delete_options(eviction.get("deleteOptions") or {})
+    api = backend.writing(dry_run=dry_run or options.dry_run)
+    await backend.ask(api.evict, target.namespace, target.name, how)
+    return Response(201, status(201, code=201))
 
 
 def _scale(served: Served, obj: Any, request: Request) -> Response:
     return Form(request).response(200, served, [scale_of(served, obj)], None)
-
-
-_HANDLERS: dict[tuple[str, str], Handler] = {
-    ("GET", "scale"): Subresources.get_scale,
-    ("PUT", "scale"): Subresources.put_scale,
-    ("PATCH", "scale"): Subresources.patch_scale,
-    ("POST", "binding"): Subresources.bind,
-    ("POST", "eviction"): Subresources.evict,
-    ("POST", "token"): Subresources.token,
-    ("GET", "log"): Subresources.log,
-    ("GET", "proxy"): Subresources.proxy,
-}
 
 
 _TOKEN_REQUEST = type_of("authentication/v1.TokenRequest")
@@ -151,13 +116,14 @@ _LONGEST_S = 2**32
 _USUAL_S = 3600
 
 
-async def issue_token(backend: Backend, namespace: str | None, name: str, request: Request) -> Response:
+async def issue_token(backend: Backend, target: Target, request: Request) -> Response:
     """Handle a POST of a TokenRequest (pkg/registry/core/serviceaccount/storage/token.go).
 
     The token identifies the account but is unsigned, and the served cluster does not accept it.
     """
     options = write_options(request, "CreateOptions")
     wanted, warnings = read_as(request, "TokenRequest", _TOKEN_API, _TOKEN_REQUEST, options.validation)
+    namespace, name = target.namespace, target.name
     await backend.ask(backend.api.get, ServiceAccount, namespace, name)
     spec: dict[str, Any] = {"audiences": [_ISSUER], "expirationSeconds": _USUAL_S} | (wanted.get("spec") or {})
     _check_lifetime(spec["expirationSeconds"])
@@ -172,13 +138,7 @@ async def issue_token(backend: Backend, namespace: str | None, name: str, reques
     }
     status = {"token": _jwt(claims), "expirationTimestamp": format_timestamp(expires)}
     metadata = {"name": name, "namespace": namespace, "creationTimestamp": now}
-    answer = {
-        "kind": "TokenRequest",
-        "apiVersion": _TOKEN_API,
-        "metadata": metadata,
-        "spec": spec,
-        "status": status,
-    }
+    answer = {"kind": "TokenRequest", "apiVersion": _TOKEN_API, "metadata": metadata, "spec": spec, "status": status}
     return Response(201, encode(answer, _TOKEN_REQUEST), warnings=warnings)
 
 
@@ -197,15 +157,15 @@ def _jwt(claims: dict[str, Any]) -> str:
     return "".join(f"{base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip('=')}." for part in parts)
 
 
-async def read_log(backend: Backend, namespace: str | None, name: str, request: Request) -> Response:
+async def read_log(backend: Backend, target: Target, request: Request) -> Response:
     """Handle a GET of a container's log (pkg/registry/core/pod/strategy.go, LogLocation).
 
     Logs are empty because simulated processes have no output.
     """
-    pod = await backend.ask(backend.api.get, Pod, namespace, name)
+    pod = await backend.ask(backend.api.get, Pod, target.namespace, target.name)
     _check_container(pod, request.option("container") or "")
     if not pod.spec.node_name:
-        raise bad_request(f"pod {name} does not have a host assigned")
+        raise bad_request(f"pod {target.name} does not have a host assigned")
     node = await backend.ask(backend.api.get, Node, None, pod.spec.node_name)
     if not node.status.addresses:
         # Upstream fails to find the kubelet's address.
@@ -224,14 +184,16 @@ def _check_container(pod: Any, wanted: str) -> None:
         )
 
 
-async def proxy_service(backend: Backend, namespace: str | None, target: str, request: Request) -> Response:
+async def proxy_service(backend: Backend, target: Target, request: Request) -> Response:
     """Proxy a GET to ``web``, ``web:80`` or ``http:web:80``, and respond with the name of the backend pod.
 
     The api-server takes any ready pod. With the option ``node`` the request comes from that node instead, and goes
     where kube-proxy sends it.
     """
-    scheme_and_name, _, port = target.rpartition(":") if ":" in target else (target, "", "")
-    name = scheme_and_name.rpartition(":")[2]
+    if target.served.resource.kind != "Service":
+        raise wrong_method()
+    scheme_and_name, _, port = target.name.rpartition(":") if ":" in target.name else (target.name, "", "")
+    namespace, name = target.namespace, scheme_and_name.rpartition(":")[2]
     await backend.ask(backend.api.get, Service, namespace, name)
     wanted = int(port) if port.isdigit() else port or None
     try:
@@ -247,3 +209,16 @@ async def proxy_service(backend: Backend, namespace: str | None, target: str, re
 
 def _unavailable(why: str) -> ApiError:
     return ApiError(503, "ServiceUnavailable", why)
+
+
+HANDLERS: dict[tuple[str, str], Callable[[Backend, Target, Request], Awaitable[Response]]] = {
+    ("GET", "scale"): get_scale,
+    ("PUT", "scale"): put_scale,
+    ("PATCH", "scale"): patch_scale,
+    ("POST", "binding"): bind,
+    ("POST", "eviction"): evict,
+    ("POST", "token"): issue_token,
+    ("GET", "log"): read_log,
+    ("GET", "proxy"): proxy_service,
+}
+"""By method and subresource."""

@@ -22,7 +22,7 @@ from ksched.serve.patch.apply import Application, read_configuration
 from ksched.serve.patch.managed_fields import Author
 from ksched.serve.patch.patches import APPLY_PATCH, Patch, form_of
 from ksched.serve.patch.tracking import applied, managed, tracked
-from ksched.serve.registry.resources import Served
+from ksched.serve.registry.resources import Served, Target
 from ksched.serve.schema import type_of
 
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
@@ -109,15 +109,6 @@ _RETURNED = frozenset(
 """Resources whose deletion returns the object instead of a Status (ReturnDeletedObject)."""
 
 
-class Place(NamedTuple):
-    """The target of a write: an object, or a subresource that accepts the whole object."""
-
-    served: Served
-    namespace: str | None
-    name: str
-    subresource: str | None
-
-
 class Writer:
     """Handler of mutating requests."""
 
@@ -125,46 +116,34 @@ class Writer:
         self._backend = backend
         self._reader = reader
 
-    def _author(self, request: Request, subresource: str | None) -> Author:
-        return Author(request.manager, subresource, self._backend.cluster.clock.timestamp())
+    def _author(self, target: Target, request: Request) -> Author:
+        return Author(request.manager, target.subresource, self._backend.cluster.clock.timestamp())
 
     # -- create and update --------------------------------------------------------------------------------------
 
-    async def create(self, served: Served, namespace: str | None, request: Request) -> Response:
+    async def create(self, target: Target, request: Request) -> Response:
         """Handle a POST to a collection."""
-        form, options = Form(request), write_options(request, "CreateOptions")
-        document, warnings = self.read(served, request, options)
-        _set_namespace(document, served, namespace)
+        served, form, options = target.served, Form(request), write_options(request, "CreateOptions")
+        document, warnings = _read(served, request, options)
+        _set_namespace(document, target)
         warnings += _deduplicate_owners(document)
-        obj = tracked(served, None, document, self._author(request, None))
+        obj = tracked(served, None, document, self._author(target, request))
         with _attach_warnings(warnings):
             stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, obj)
-        return self.answered(form, served, 201, stored, warnings + warnings_of(stored))
+        return _answered(form, served, 201, stored, warnings + warnings_of(stored))
 
-    async def update(
-        self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
-    ) -> Response:
+    async def update(self, target: Target, request: Request) -> Response:
         """Handle a PUT of an object or its status."""
-        form, options = Form(request), write_options(request, "UpdateOptions")
-        document, warnings = self.read(served, request, options)
-        place = Place(served, namespace, name, subresource)
-        _check_place(document, place)
+        served, form, options = target.served, Form(request), write_options(request, "UpdateOptions")
+        document, warnings = _read(served, request, options)
+        _check_target(document, target)
         warnings += _deduplicate_owners(document)
-        author = self._author(request, subresource)
+        author = self._author(target, request)
         with _attach_warnings(warnings):
-            stored = await self._change(place, options, lambda current: tracked(served, current, document, author))
-        return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
+            stored = await self._change(target, options, lambda current: tracked(served, current, document, author))
+        return _answered(form, served, 200, stored, warnings + _of_update(stored, target))
 
-    def read(self, served: Served, request: Request, options: WriteOptions) -> tuple[dict[str, Any], list[str]]:
-        """Decode the request body to (object, warnings)."""
-        resource = served.resource
-        document, warnings = read_as(request, resource.kind, resource.api_version, served.go_type, options.validation)
-        if resource.is_custom:
-            document |= {"kind": resource.kind, "apiVersion": resource.api_version}
-            document["metadata"] = document.get("metadata") or {}
-        return document, warnings
-
-    async def _change(self, place: Place, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
+    async def _change(self, target: Target, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
         """Apply ``change`` to the latest revision and return the stored object."""
         api = self._backend.writing(dry_run=options.dry_run)
         version = None
@@ -176,49 +155,41 @@ class Writer:
             api.check_preconditions(wanted, current)
             return wanted
 
-        served, namespace, name, subresource = place
+        served, namespace, name, subresource, _ = target
         stored = await self._backend.ask(api.patch, served.model, namespace, name, checked, subresource, None)
         if not ready_to_remove(stored):
             return stored
         # The change completed a deletion: return the object as updated, not as removed.
         return stored.replaced(metadata=stored.metadata.replaced(resource_version=version))
 
-    def answered(self, form: Form, served: Served, code: int, obj: Any, warnings: list[str]) -> Response:
-        """Build the response for one object."""
-        response = form.response(code, served, [served.encode(obj)], None)
-        response.warnings += warnings
-        return response
-
     # -- patch --------------------------------------------------------------------------------------------------
 
-    async def patch(
-        self, served: Served, namespace: str | None, name: str, subresource: str | None, request: Request
-    ) -> Response:
+    async def patch(self, target: Target, request: Request) -> Response:
         """Handle a PATCH of any of the four types."""
+        served = target.served
         kind = form_of(request, served.go_type, is_custom=served.resource.is_custom)
-        place = Place(served, namespace, name, subresource)
         if kind == APPLY_PATCH:
-            return await self._apply(place, request)
+            return await self._apply(target, request)
         form, options = Form(request), _patch_options(request, is_apply=False)
         patch = Patch(request.body, kind)
-        author = self._author(request, subresource)
+        author = self._author(target, request)
         warnings: list[str] = []
 
         def change(current: Any) -> Any:
             document, warnings[:] = patch.applied(served.encode(current), served, options.validation)
-            _check_place(document, place)
+            _check_target(document, target)
             warnings.extend(_deduplicate_owners(document, " after mutating admission happens"))
             return tracked(served, current, document, author)
 
         with _attach_warnings(warnings):
-            stored = await self._change(place, options, change)
-        return self.answered(form, served, 200, stored, warnings + _of_update(stored, place))
+            stored = await self._change(target, options, change)
+        return _answered(form, served, 200, stored, warnings + _of_update(stored, target))
 
-    async def _apply(self, place: Place, request: Request) -> Response:
+    async def _apply(self, target: Target, request: Request) -> Response:
         """Handle server-side apply, creating the object if necessary."""
         form, options = Form(request), _patch_options(request, is_apply=True)
-        served, force = place.served, request.option("force") == "true"
-        author = self._author(request, place.subresource)
+        served, force = target.served, request.option("force") == "true"
+        author = self._author(target, request)
         application = Application(read_configuration(request.body), served, author, force=force)
 
         def change(current: Any) -> Any:
@@ -226,39 +197,40 @@ class Writer:
             if document is None:
                 return managed(current, managers)
             document = application.decoded(document)
-            _check_place(document, place)
+            _check_target(document, target)
             return managed(default(served.model_of(document)), managers)
 
         try:
-            stored = await self._change(place, options, change)
+            stored = await self._change(target, options, change)
         except ApiError as error:
-            if not error.is_not_found or place.subresource is not None:
+            if not error.is_not_found or target.subresource is not None:
                 raise
             stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, change(None))
-            return self.answered(form, served, 201, stored, [])
-        return self.answered(form, served, 200, stored, [])
+            return _answered(form, served, 201, stored, [])
+        return _answered(form, served, 200, stored, [])
 
     # -- delete -------------------------------------------------------------------------------------------------
 
-    async def delete(self, served: Served, namespace: str | None, name: str, request: Request) -> Response:
+    async def delete(self, target: Target, request: Request) -> Response:
         """Handle a DELETE of one object."""
-        form = Form(request)
+        served, name, form = target.served, target.name, Form(request)
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
         warnings = _orphans(served, options)
         with _attach_warnings(warnings):
-            last = await self._backend.ask(api.delete, served.model, namespace, name, options)
+            last = await self._backend.ask(api.delete, served.model, target.namespace, name, options)
         resource = served.resource
         if resource.plural in _RETURNED or (last.metadata.deletion_timestamp and not ready_to_remove(last)):
-            return self.answered(form, served, 200, last, warnings)
+            return _answered(form, served, 200, last, warnings)
         details = errors.object_details(resource.name, name) | {"uid": last.metadata.uid}
         return Response(200, status(200, details=details), warnings=warnings)
 
-    async def delete_many(self, served: Served, namespace: str | None, request: Request) -> Response:
+    async def delete_many(self, target: Target, request: Request) -> Response:
         """Delete a collection and return the deleted objects."""
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
-        form, selection = Form(request), selection_of(served.model, namespace, request)
+        served = target.served
+        form, selection = Form(request), selection_of(served.model, target.namespace, request)
         found = await self._reader.page(served, selection, request)
         response = listed(form, served, selection, found)
         for item in found.items:
@@ -268,6 +240,22 @@ class Writer:
                 if not error.is_not_found:
                     raise
         return response
+
+
+def _read(served: Served, request: Request, options: WriteOptions) -> tuple[dict[str, Any], list[str]]:
+    """Decode the request body to (object, warnings)."""
+    resource = served.resource
+    document, warnings = read_as(request, resource.kind, resource.api_version, served.go_type, options.validation)
+    if resource.is_custom:
+        document |= {"kind": resource.kind, "apiVersion": resource.api_version}
+        document["metadata"] = document.get("metadata") or {}
+    return document, warnings
+
+
+def _answered(form: Form, served: Served, code: int, obj: Any, warnings: list[str]) -> Response:
+    response = form.response(code, served, [served.encode(obj)], None)
+    response.warnings += warnings
+    return response
 
 
 def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
@@ -281,21 +269,21 @@ def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
     return write_options(request, "PatchOptions")
 
 
-def _set_namespace(document: dict[str, Any], served: Served, namespace: str | None) -> None:
+def _set_namespace(document: dict[str, Any], target: Target) -> None:
     """Put the object into the namespace of the path, unless it names another one."""
     metadata = document.setdefault("metadata", {})
-    if not served.resource.namespaced:
+    if not target.served.resource.namespaced:
         metadata.pop("namespace", None)
-    elif metadata.get("namespace") in (None, "", namespace):
-        metadata["namespace"] = namespace
+    elif metadata.get("namespace") in (None, "", target.namespace):
+        metadata["namespace"] = target.namespace
     else:
         raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
 
 
-def _check_place(document: dict[str, Any], place: Place) -> None:
+def _check_target(document: dict[str, Any], target: Target) -> None:
     """Reject an object whose name or namespace differs from the request path."""
-    _set_namespace(document, place.served, place.namespace)
-    name = place.name
+    _set_namespace(document, target)
+    name = target.name
     given = document["metadata"].get("name")
     if not given:
         why = f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
@@ -328,8 +316,8 @@ def _attach_warnings(warnings: list[str]) -> Iterator[None]:
         raise
 
 
-def _of_update(stored: Any, place: Place) -> list[str]:
-    return warnings_of(stored) if place.subresource is None else []
+def _of_update(stored: Any, target: Target) -> list[str]:
+    return warnings_of(stored) if target.subresource is None else []
 
 
 def _orphans(served: Served, options: DeleteOptions) -> list[str]:

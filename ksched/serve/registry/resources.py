@@ -110,6 +110,16 @@ class Served(NamedTuple):
 _ENCODED: IdentityCache[KubeObject, tuple[Type, dict[str, Any]]] = IdentityCache(1 << 14)
 
 
+class Target(NamedTuple):
+    """What the path of a request names. A collection has the ``name`` ""."""
+
+    served: Served
+    namespace: str | None
+    name: str
+    subresource: str | None = None
+    watch: bool = False
+
+
 class Catalogue:
     """Everything that one api-server serves, by group, version and plural."""
 
