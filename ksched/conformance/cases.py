@@ -22,7 +22,7 @@ from ksched.framework.cache import node_table
 from ksched.framework.explain.explain import Explanation, explain
 from ksched.framework.listers import Listers
 from ksched.framework.status import Code, Status
-from ksched.objects import KINDS, Namespace, Node, Pod, default, parse
+from ksched.objects import KINDS, Pod, default, parse
 from ksched.objects.core.label_keys import merge_label_keys
 from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
@@ -78,12 +78,12 @@ class CaseScheduler:
         self.table = node_table(self._features)
         self._by_spec: dict[str, Pod] = {}
         for node in case.get("nodes", ()):
-            self.table.add_node(_object("Node", node, Node))
+            self.table.add_node(_object("Node", node))
         for namespace in case.get("namespaces", ()):
-            parsed = _object("Namespace", namespace, Namespace)
+            parsed = _object("Namespace", namespace)
             self.table.namespaces.put(parsed.name, parsed.metadata.labels)
         self.objects = Listers(
-            _object(kind, manifest, KINDS[kind]) for key, kind in OTHERS.items() for manifest in case.get(key, ())
+            _object(kind, manifest) for key, kind in OTHERS.items() for manifest in case.get(key, ())
         )
         for pod in case.get("pods", ()):
             if pod.get("status", {}).get("phase") not in FINISHED:
@@ -98,12 +98,10 @@ class CaseScheduler:
         spec = json.dumps(manifest["spec"], sort_keys=True) + labels
         pod = self._by_spec.get(spec)
         if pod is None:
-            pod = self._by_spec[spec] = merge_label_keys(
-                _object("Pod", manifest, Pod), **self._features.merged_label_keys
-            )
+            pod = self._by_spec[spec] = merge_label_keys(_object("Pod", manifest), **self._features.merged_label_keys)
         else:
             # Pods of one template share their spec, as they do in a cluster: signatures go by it.
-            bare = _object("Pod", {**manifest, "spec": {}}, Pod)
+            bare = _object("Pod", {**manifest, "spec": {}})
             pod = pod.replaced(metadata=bare.metadata, status=bare.status)
         return PodView(pod)
 
@@ -199,10 +197,8 @@ def evaluate_trajectory(case: Case, *, kubernetes: str | None = None) -> Iterato
             scheduler.place(pod, decision.node)
 
 
-def _object(kind: str, manifest: Mapping[str, Any], cls: type[Any]) -> Any:
-    parsed = default(parse({**manifest, "apiVersion": KINDS[kind].API_VERSION, "kind": kind}, where=kind))
-    assert isinstance(parsed, cls)
-    return parsed
+def _object(kind: str, manifest: Mapping[str, Any]) -> Any:
+    return default(parse({**manifest, "apiVersion": KINDS[kind].API_VERSION, "kind": kind}, where=kind))
 
 
 def _pre_filter(explanation: Explanation) -> dict[str, Any]:

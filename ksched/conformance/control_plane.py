@@ -64,13 +64,11 @@ class ControlPlane:
         self._programs: list[Program] = []
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "server.crt").write_bytes(self._certificate.certificate)
-        for name, secret in ("server.key", self._certificate.key), ("tokens.csv", self._token_file()):
+        tokens = f"{self._token},admin,1,system:masters\n".encode()
+        for name, secret in ("server.key", self._certificate.key), ("tokens.csv", tokens):
             (folder / name).touch(0o600)
             (folder / name).write_bytes(secret)
         self.kubeconfig = self.kubeconfig_of("admin", self._token)
-
-    def _token_file(self) -> bytes:
-        return f"{self._token},admin,1,system:masters\n".encode()
 
     def __enter__(self) -> Self:
         clients, peers = f"http://{LOOPBACK}:{self._etcd_port}", f"http://{LOOPBACK}:{self._peer_port}"

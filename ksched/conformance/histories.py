@@ -18,7 +18,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
-from itertools import product
+from itertools import product, zip_longest
 from typing import Any, NamedTuple
 
 GONE = "(deleted)"
@@ -192,11 +192,7 @@ def _ends(runs: Sequence[list[list[State]]], got: list[list[State]]) -> list[tup
     ours = Counter(states[-1] for states in got if states[-1] != GONE)
     theirs = [Counter(states[-1] for states in run if states[-1] != GONE) for run in runs]
     nearest = max(theirs, key=lambda ends: ((ends & ours).total(), -(ends | ours).total()))
-    missing, surplus = [*(nearest - ours).elements()], [*(ours - nearest).elements()]
-    width = max(len(missing), len(surplus))
-    missing += [None] * (width - len(missing))  # type: ignore[list-item]
-    surplus += [None] * (width - len(surplus))  # type: ignore[list-item]
-    return [None] * (nearest & ours).total() + [*zip(missing, surplus, strict=True)]
+    return [None] * (nearest & ours).total() + [*zip_longest((nearest - ours).elements(), (ours - nearest).elements())]
 
 
 def _ways(runs: Sequence[list[list[State]]], got: list[list[State]]) -> list[tuple[State | None, State | None] | None]:

@@ -17,15 +17,11 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
-from ksched.cluster.apiserver.config import ApiServerConfig
-from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.kubelet import KubeletConfig
 from ksched.common.times import format_timestamp
-from ksched.runs.builder import build_cluster
-from ksched.runs.cluster_options import ClusterOptions
 from ksched.serve.backend import Backend
 from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import JSON, Request, Response
+from ksched.serve.start import api_server_alone
 
 RECORDED = "2026-12-17T12:00:00Z"
 """About when: tables show how old things are."""
@@ -112,20 +108,10 @@ class SessionAgreement:
 
 def replay(sessions: Iterable[Mapping[str, Any]]) -> Iterator[Answered]:
     """Send all requests of the sessions to one modelled api-server without controllers."""
+    handler = RequestHandler(Backend(api_server_alone(RECORDED)))
     with asyncio.Runner() as runner:
-        handler = runner.run(_open())
         for session in sessions:
             yield from runner.run(_replayed(handler, session))
-
-
-async def _open() -> RequestHandler:
-    options = ClusterOptions(
-        controllers=ControllersConfig(enabled=False),
-        kubelet=KubeletConfig(enabled=False),
-        apiserver=ApiServerConfig(admission="strict"),
-        epoch=RECORDED,
-    )
-    return RequestHandler(Backend(build_cluster(options)))
 
 
 async def _replayed(handler: RequestHandler, session: Mapping[str, Any]) -> list[Answered]:

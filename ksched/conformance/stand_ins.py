@@ -23,7 +23,6 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
-from ksched.objects.machinery.selectors import node_selector_matches
 from ksched.objects.wellknown import COMPLETION_INDEX, FAILED, NODE_LEASES, PENDING, RUNNING, SUCCEEDED
 from ksched.sim.kernel import MILLISECOND, SECOND
 
@@ -272,15 +271,12 @@ class StandInScheduler:
 
 
 def _fits(pod: Pod, node: Node) -> bool:
-    spec, labels = pod.spec, node.metadata.labels
+    spec = pod.spec
     if node.spec.unschedulable and not any(t.key == "node.kubernetes.io/unschedulable" for t in spec.tolerations):
         return False
-    if any(labels.get(key) != value for key, value in spec.node_selector.items()):
-        return False
-    required = spec.required_nodes
-    if required is not None and not node_selector_matches(required, labels, node.name):
-        return False
-    return find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
+    return (
+        spec.selects(node) and find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
+    )
 
 
 def _merged(created: list[Document], known: Any) -> list[Document]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Protocol
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -64,12 +65,21 @@ class InProcess:
         self._changed = True
 
 
+async def wait_for_event(event: asyncio.Event, seconds: float) -> None:
+    """Wait until ``event`` is set, at most ``seconds``."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can lose a cancellation
+            await event.wait()
+
+
 class ServerPace:
     """Base of server pacing, with wall-clock timeouts and concurrent waiters."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
         self._change = asyncio.Event()
+        self._wakeup = asyncio.Event()
+        """Set by a request, which may have scheduled events."""
 
     def now(self) -> float:
         return time.monotonic()
@@ -78,12 +88,7 @@ class ServerPace:
         await asyncio.sleep(seconds)
 
     async def wait_for_change(self, seconds: float) -> None:
-        change = self._change
-        try:
-            async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can lose a cancellation
-                await change.wait()
-        except TimeoutError:
-            return
+        await wait_for_event(self._change, seconds)
 
     def changed(self) -> None:
         self._change.set()
@@ -98,7 +103,6 @@ class RealTime(ServerPace):
         self._factor = factor
         self._started = time.monotonic()
         self._since = kernel.now
-        self._wakeup = asyncio.Event()
 
     def settle(self) -> None:
         """Process due events and wake :meth:`run` for those that they schedule."""
@@ -114,11 +118,7 @@ class RealTime(ServerPace):
             self._kernel.now = max(self._kernel.now, min(self._target(), self._next_time()))
             self._wakeup.clear()
             wait = (self._next_time() - self._target()) / SECOND / self._factor
-            try:
-                async with asyncio.timeout(max(wait, _SHORTEST_SLEEP)):
-                    await self._wakeup.wait()
-            except TimeoutError:
-                continue
+            await wait_for_event(self._wakeup, max(wait, _SHORTEST_SLEEP))
 
     def _target(self) -> int:
         return self._since + int((time.monotonic() - self._started) * self._factor * SECOND)
@@ -134,7 +134,6 @@ class WhileWaiting(ServerPace):
     def __init__(self, kernel: Kernel) -> None:
         super().__init__(kernel)
         self._waiting = 0
-        self._wakeup = asyncio.Event()
 
     def settle(self) -> None:
         self._kernel.drain(until=self._kernel.now)

@@ -85,7 +85,6 @@ def write_kubeconfig(path: Path, url: str, certificate: Certificate | None, toke
     }
     with written_whole(path) as file:
         file.write(yaml.safe_dump(content, sort_keys=False))
-    path.chmod(0o600)
 
 
 def _is_ours(path: Path) -> bool:

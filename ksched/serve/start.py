@@ -39,17 +39,13 @@ def follow_annotations(cluster: Cluster) -> None:
     """Keep a machine off while its node has the annotation."""
 
     def changed(old: Node, new: Node) -> None:
-        was, is_off = _is_off(old), _is_off(new)
+        was, is_off = (node.metadata.annotations.get(MACHINE) == OFF for node in (old, new))
         if is_off and not was:
             cluster.kubelets.fail(new.name)
         elif was and not is_off:
             cluster.kubelets.recover(new.name)
 
     cluster.client.informer(Node, on_update=changed)
-
-
-def _is_off(node: Node) -> bool:
-    return node.metadata.annotations.get(MACHINE) == OFF
 
 
 def write_kubelet_events(cluster: Cluster) -> None:
@@ -120,10 +116,10 @@ def _report_system_info(cluster: Cluster) -> None:
     cluster.client.informer(Node, on_add=added)
 
 
-def api_server_alone() -> Cluster:
-    """Build an API server without controllers, scheduler or kubelets."""
+def api_server_alone(epoch: str | None = None) -> Cluster:
+    """Build an API server without controllers, scheduler or kubelets, whose clock starts at ``epoch`` or now."""
     options = ClusterOptions(
-        epoch=_now(),
+        epoch=epoch or _now(),
         apiserver=_STRICT,
         controllers=ControllersConfig(enabled=False),
         kubelet=KubeletConfig(enabled=False),

@@ -85,10 +85,8 @@ def decode_as(
     document: dict[str, Any], kind: str, api_version: str, go_type: Type, validation: str
 ) -> tuple[dict[str, Any], list[str]]:
     """Return the stored form of a document and warnings. ``validation`` of unknown fields: Ignore, Warn or Strict."""
-    body_kind, body_version = (
-        _declared_type(document, "kind", kind),
-        _declared_type(document, "apiVersion", api_version),
-    )
+    body_kind = _declared_type(document, "kind", kind)
+    body_version = _declared_type(document, "apiVersion", api_version)
     refused = f'{body_kind} in version "{body_version.rpartition("/")[2]}" cannot be handled as a {kind}: '
     if (body_kind, body_version) != (kind, api_version):
         _refuse_type(body_kind, body_version, kind, api_version, refused)

@@ -73,3 +73,9 @@ def api_resource(group: str, version: str, entry: Entry) -> ApiResource:
         tuple(entry.get("verbs", ())),
         tuple(part["subresource"] for part in entry.get("subresources", ())),
     )
+
+
+def api_group(name: str, versions: dict[str, list[Entry]]) -> dict[str, Any]:
+    """Describe a group in aggregated discovery format."""
+    listed = [{"version": version, "resources": found, "freshness": "Current"} for version, found in versions.items()]
+    return {"metadata": {"name": name}, "versions": listed}

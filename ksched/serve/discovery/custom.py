@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from ksched.serve.discovery import ApiResource, Entry, api_resource
+from ksched.serve.discovery import ApiResource, Entry, api_group, api_resource
 
 Spec = dict[str, Any]
 """The spec of a CustomResourceDefinition."""
@@ -34,13 +34,7 @@ def groups(specs: Iterable[Spec]) -> list[dict[str, Any]]:
         for version in _served(spec):
             found.setdefault(spec["group"], {}).setdefault(version["name"], []).append(_entry(spec, version))
     return [
-        {
-            "metadata": {"name": group},
-            "versions": [
-                {"version": version, "resources": versions[version], "freshness": "Current"}
-                for version in sorted(versions, key=_version_priority)
-            ],
-        }
+        api_group(group, {version: versions[version] for version in sorted(versions, key=_version_priority)})
         for group, versions in sorted(found.items())
     ]
 
@@ -56,7 +50,8 @@ def openapi(group: str, version: str, specs: Iterable[Spec]) -> dict[str, Any] |
             names = spec["names"]
             kind = {"group": group, "version": version, "kind": names["kind"]}
             schema = f"{'.'.join(reversed(group.split('.')))}.{version}.{names['kind']}"
-            schemas[schema] = _schema(found) | {"x-kubernetes-group-version-kind": [kind]}
+            declared = (found.get("schema") or {}).get("openAPIV3Schema") or {"type": "object"}
+            schemas[schema] = declared | {"x-kubernetes-group-version-kind": [kind]}
             namespace = "namespaces/{namespace}/" if spec["scope"] == "Namespaced" else ""
             path = f"/apis/{group}/{version}/{namespace}{names['plural']}"
             paths[path] = {"post": _operation("post", kind, schema)}
@@ -97,11 +92,6 @@ def _version_priority(version: str) -> tuple[int, int, int, str]:
     if match is None:
         return 3, 0, 0, version
     return {None: 0, "beta": 1, "alpha": 2}[match[2]], -int(match[1]), -int(match[3] or 0), ""
-
-
-def _schema(version: dict[str, Any]) -> dict[str, Any]:
-    schema: dict[str, Any] = (version.get("schema") or {}).get("openAPIV3Schema") or {"type": "object"}
-    return schema
 
 
 def _operation(method: str, kind: dict[str, str], schema: str) -> dict[str, Any]:

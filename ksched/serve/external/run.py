@@ -11,7 +11,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -27,7 +27,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.run_spec import ExternalScheduler, Progress, RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.serve.asgi import application, server_config
-from ksched.serve.backend import Backend, ServerPace
+from ksched.serve.backend import Backend, ServerPace, wait_for_event
 from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
 from ksched.serve.external.observer import Observer
 from ksched.serve.handlers.router import RequestHandler
@@ -121,7 +121,6 @@ class _Clock(ServerPace):
         self.error: Exception | None = None
         self._simulation = simulation
         self._offset: int | None = None
-        self._wakeup = asyncio.Event()
 
     def resume(self) -> None:
         self._offset = self._kernel.now - time.monotonic_ns()
@@ -151,9 +150,7 @@ class _Clock(ServerPace):
     async def sleep(self) -> None:
         """Wait for the next event or request."""
         self._wakeup.clear()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(min(_POLL_S, (self._next_time() - self._kernel.now) / SECOND)):
-                await self._wakeup.wait()
+        await wait_for_event(self._wakeup, min(_POLL_S, (self._next_time() - self._kernel.now) / SECOND))
 
     def _next_time(self) -> int:
         upcoming = self._kernel.next_time()

@@ -18,10 +18,12 @@ from ksched.objects import Deployment, KubeObject, Node, Pod, ReplicaSet, Statef
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.serve.backend import Backend
+from ksched.serve.discovery import api_group
 from ksched.serve.handlers.reading import selection_of
 from ksched.serve.messages import Request, Response, not_served, wrong_method
 
-_API: Final = "metrics.k8s.io/v1beta1"
+_GROUP, _VERSION = "metrics.k8s.io", "v1beta1"
+_API: Final = f"{_GROUP}/{_VERSION}"
 PREFIX: Final = f"/apis/{_API}/"
 _RESOURCES = ("cpu", "memory")
 _NANO_OF_MILLI = 10**6
@@ -30,27 +32,17 @@ _LOADED = (Deployment, ReplicaSet, StatefulSet)
 
 
 def _resource(plural: str, kind: str, scope: str) -> dict[str, Any]:
-    group, version = _API.split("/")
-    response = {"group": group, "version": version, "kind": kind}
     return {
         "resource": plural,
-        "responseKind": response,
+        "responseKind": {"group": _GROUP, "version": _VERSION, "kind": kind},
         "scope": scope,
         "singularResource": "",
         "verbs": ["get", "list"],
     }
 
 
-GROUP: Final = {
-    "metadata": {"name": "metrics.k8s.io"},
-    "versions": [
-        {
-            "version": "v1beta1",
-            "resources": [_resource("nodes", "NodeMetrics", "Cluster"), _resource("pods", "PodMetrics", "Namespaced")],
-            "freshness": "Current",
-        }
-    ],
-}
+_ENTRIES = [_resource("nodes", "NodeMetrics", "Cluster"), _resource("pods", "PodMetrics", "Namespaced")]
+GROUP: Final = api_group(_GROUP, {_VERSION: _ENTRIES})
 """The group's discovery entry."""
 
 Usage = dict[str, dict[str, int]]

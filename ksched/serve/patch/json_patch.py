@@ -23,64 +23,32 @@ class PatchFailed(Exception):
 def apply(document: Any, operations: list[dict[str, Any]]) -> Any:
     """Return a patched copy of ``document`` that shares its unchanged parts."""
     for operation in operations:
-        work = _OPERATIONS.get(operation.get("op"))
-        if work is None:
-            raise PatchFailed
-        document = work(document, operation)
+        document = _applied(document, operation)
     return document
 
 
-def _add(document: Any, operation: dict[str, Any]) -> Any:
-    return _added(document, _path(operation, "path"), operation.get("value"))
-
-
-def _remove(document: Any, operation: dict[str, Any]) -> Any:
-    return _edited(document, _path(operation, "path"), _delete)
-
-
-def _replace(document: Any, operation: dict[str, Any]) -> Any:
+def _applied(document: Any, operation: dict[str, Any]) -> Any:
     path, value = _path(operation, "path"), operation.get("value")
-    if not path:
-        if not isinstance(value, dict | list):
-            raise PatchFailed
-        return value
-
-    def put(container: Container, key: str) -> None:
-        if isinstance(container, list):
-            container[_index(key, len(container))] = value
-        else:
-            container[key] = value
-
-    return _edited(document, path, put)
-
-
-def _move(document: Any, operation: dict[str, Any]) -> Any:
-    start = _path(operation, "from")
-    value = _found(document, start)
-    return _added(_edited(document, start, _delete), _path(operation, "path"), value)
-
-
-def _copy(document: Any, operation: dict[str, Any]) -> Any:
-    return _added(document, _path(operation, "path"), _found(document, _path(operation, "from")))
-
-
-def _test(document: Any, operation: dict[str, Any]) -> Any:
-    path = _path(operation, "path")
-    found = _found(document, path) if path else document
-    # 1, 1.0 and true are different JSON values, but equal in Python.
-    if json.dumps(found, sort_keys=True) != json.dumps(operation.get("value"), sort_keys=True):
-        raise PatchFailed
-    return document
-
-
-_OPERATIONS: dict[Any, Callable[[Any, dict[str, Any]], Any]] = {
-    "add": _add,
-    "remove": _remove,
-    "replace": _replace,
-    "move": _move,
-    "copy": _copy,
-    "test": _test,
-}
+    match operation.get("op"):
+        case "add":
+            return _added(document, path, value)
+        case "remove":
+            return _edited(document, path, _delete)
+        case "replace" if path:
+            return _replaced(document, path, value)
+        case "replace" if isinstance(value, dict | list):
+            return value
+        case "move":
+            start = _path(operation, "from")
+            return _added(_edited(document, start, _delete), path, _found(document, start))
+        case "copy":
+            return _added(document, path, _found(document, _path(operation, "from")))
+        case "test":
+            found = _found(document, path) if path else document
+            # 1, 1.0 and true are different JSON values, but equal in Python.
+            if json.dumps(found, sort_keys=True) == json.dumps(value, sort_keys=True):
+                return document
+    raise PatchFailed
 
 
 def _path(operation: dict[str, Any], field: str) -> list[str]:
@@ -117,6 +85,16 @@ def _added(document: Any, path: list[str], value: Any) -> Any:
             container.insert(_index(key, len(container) + 1), value)
 
     return _edited(document, path, add)
+
+
+def _replaced(document: Any, path: list[str], value: Any) -> Any:
+    def put(container: Container, key: str) -> None:
+        if isinstance(container, list):
+            container[_index(key, len(container))] = value
+        else:
+            container[key] = value
+
+    return _edited(document, path, put)
 
 
 def _delete(container: Container, key: str) -> None:

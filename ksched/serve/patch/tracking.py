@@ -75,10 +75,8 @@ def tracked(served: Served, current: Any, document: Document, author: Author) ->
     wanted = default(served.model_of(document | {"metadata": metadata}))
     after = served.encode(wanted)
     if current is None:
-        managers = _after_update(
-            managed_fields.known(None, given), _empty_object(served.go_type), after, served, author
-        )
-        return managed(wanted, managers)
+        managers = managed_fields.known(None, given)
+        return managed(wanted, _after_update(managers, _empty_object(served.go_type), after, served, author))
     before = served.encode(current)
     managers = managed_fields.known(current.metadata.managed_fields, given)
     if managers:

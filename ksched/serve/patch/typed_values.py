@@ -51,18 +51,13 @@ def _note(step: str, old: Any, new: Any, shape: Shape, changed: FieldSet, remove
         removed[step] = everything(old, shape)
     elif shape.nature == LEAF or not (old or new) or not _are_alike(old, new, shape):
         changed[step] = _MEMBER
-    elif shape.nature == PARTS:
-        inner = compare(old or {}, new or {}, shape)
-        _put(step, inner, changed, removed)
     else:
-        _put(step, _compare_lists(old or [], new or [], shape), changed, removed)
-
-
-def _put(step: str, inner: Comparison, changed: FieldSet, removed: FieldSet) -> None:
-    if inner.changed:
-        changed[step] = inner.changed
-    if inner.removed:
-        removed[step] = inner.removed
+        is_parts = shape.nature == PARTS
+        inner = compare(old or {}, new or {}, shape) if is_parts else _compare_lists(old or [], new or [], shape)
+        if inner.changed:
+            changed[step] = inner.changed
+        if inner.removed:
+            removed[step] = inner.removed
 
 
 def _are_alike(old: Any, new: Any, shape: Shape) -> bool:
@@ -137,11 +132,9 @@ def fields_of(value: dict[str, Any], shape: Shape) -> FieldSet:
 
 
 def _held(value: Any, shape: Shape) -> FieldSet:
-    if shape.nature == LEAF or not isinstance(value, dict | list):
-        return {}
-    if isinstance(value, dict):
-        return fields_of(value, shape) if shape.nature == PARTS else {}
     if shape.nature == PARTS:
+        return fields_of(value, shape) if isinstance(value, dict) else {}
+    if shape.nature == LEAF or not isinstance(value, list):
         return {}
     assert shape.item is not None
     found: FieldSet = {}
@@ -283,16 +276,14 @@ def _mistakes(value: Any, shape: Shape) -> Iterator[tuple[str, str]]:
         if isinstance(value, dict) and shape.item is not shape:  # A custom resource, whose metadata have a type.
             yield from _in_object(value, shape)
         return
-    if nature == LIST:
-        yield from _in_list(value, shape) if isinstance(value, list) else _expected("list", value)
-    elif nature in (STRUCT, MAP):
-        yield from _in_object(value, shape) if isinstance(value, dict) else _expected("map", value)
+    if nature == LIST and isinstance(value, list):
+        yield from _in_list(value, shape)
+    elif nature in (STRUCT, MAP) and isinstance(value, dict):
+        yield from _in_object(value, shape)
+    elif nature in (LIST, STRUCT, MAP):
+        yield "", f"expected {'list' if nature == LIST else 'map'}, got &{{{shown(value)}}}"
     elif isinstance(value, dict | list) or (nature in _SCALARS and not _fits(value, nature)):
         yield "", f"expected {_SCALARS.get(nature, 'any scalar')}, got {_got(value, nature)}"
-
-
-def _expected(wanted: str, value: Any) -> Iterator[tuple[str, str]]:
-    yield "", f"expected {wanted}, got &{{{shown(value)}}}"
 
 
 def _in_object(value: dict[str, Any], shape: Shape) -> Iterator[tuple[str, str]]:

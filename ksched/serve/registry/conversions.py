@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from ksched.objects.apis.autoscaling_v1 import (
     ANNOTATIONS,
@@ -81,23 +80,16 @@ def _capitalized(value: Any) -> Any:
     return [_capitalized(item) for item in value] if isinstance(value, list) else value
 
 
-class _Conversion(NamedTuple):
-    to_stored: Callable[[Document], Document]
-    from_stored: Callable[[Document], Document]
-
-
 def to_stored(document: Document, resource: ApiResource) -> Document:
     """Convert a document to the storage version."""
-    conversion = _CONVERSIONS.get((resource.api_version, resource.kind))
-    return document if conversion is None else conversion.to_stored(document)
+    convert = _TO_STORED.get((resource.api_version, resource.kind))
+    return document if convert is None else convert(document)
 
 
 def from_stored(document: Document, resource: ApiResource) -> Document:
     """Convert a stored document to the version of ``resource``."""
-    conversion = _CONVERSIONS.get((resource.api_version, resource.kind))
-    if conversion is None:
-        return document
-    return conversion.from_stored(document) | {"apiVersion": resource.api_version}
+    convert = _FROM_STORED.get((resource.api_version, resource.kind))
+    return document if convert is None else convert(document) | {"apiVersion": resource.api_version}
 
 
 _EVENT_FIELDS = {
@@ -122,7 +114,6 @@ def _newer_event(document: Document) -> Document:
     return {_CORE_EVENT_FIELDS.get(name, name): value for name, value in document.items()}
 
 
-_CONVERSIONS = {
-    ("events.k8s.io/v1", "Event"): _Conversion(_stored_event, _newer_event),
-    ("autoscaling/v1", "HorizontalPodAutoscaler"): _Conversion(to_v2, from_v2),
-}
+_EVENT, _AUTOSCALER = ("events.k8s.io/v1", "Event"), ("autoscaling/v1", "HorizontalPodAutoscaler")
+_TO_STORED = {_EVENT: _stored_event, _AUTOSCALER: to_v2}
+_FROM_STORED = {_EVENT: _newer_event, _AUTOSCALER: from_v2}

@@ -22,7 +22,7 @@ from ksched.framework.events import COSCHEDULING_GROUP_CHANGE
 from ksched.objects import PodGroup, Workload
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.apis.definitions import CustomResourceDefinition
-from ksched.serve.discovery import ApiResource, Entry, api_resource
+from ksched.serve.discovery import Entry, api_group, api_resource
 from ksched.serve.discovery.custom import resources
 from ksched.serve.discovery.documents import Documents
 from ksched.serve.registry.resources import Catalogue
@@ -61,7 +61,7 @@ class Definitions:
             wanted = resources(definition.spec)
             for resource in wanted:
                 self._catalogue.add(resource)
-            for resource in _resources(known):
+            for resource in resources(known.spec) if known is not None else ():
                 if resource.version not in {kept.version for kept in wanted}:
                     self._catalogue.remove(resource)
         self._defined[definition.name] = definition
@@ -73,7 +73,7 @@ class Definitions:
         """Unregister the definition's resources and delete their objects."""
         self._defined.pop(definition.name, None)
         self._publish()
-        found = _resources(definition)
+        found = resources(definition.spec)
         for resource in found:
             served = self._catalogue.find(resource.group, resource.version, resource.plural)
             self._catalogue.remove(resource)
@@ -104,10 +104,6 @@ class Definitions:
         return definition.replaced(status=(definition.status or {}) | accepted)
 
 
-def _resources(definition: CustomResourceDefinition | None) -> list[ApiResource]:
-    return [] if definition is None else resources(definition.spec)
-
-
 def _ignore(result: Any, error: Any) -> None:
     """Discard a result that the next watch event also delivers."""
 
@@ -123,20 +119,15 @@ def _entry(model: type[PodGroup] | type[Workload], subresources: tuple[str, ...]
     return entry | {"singularResource": model.KIND.lower()} | ({"subresources": parts} if parts else {})
 
 
-GROUP: Final[dict[str, Any]] = {
-    "metadata": {"name": _NAME},
-    "versions": [
-        {"version": _VERSION, "resources": [_entry(PodGroup, ("status",)), _entry(Workload)], "freshness": "Current"}
-    ],
-}
+_ENTRIES: Final = [_entry(PodGroup, ("status",)), _entry(Workload)]
+GROUP: Final = api_group(_NAME, {_VERSION: _ENTRIES})
 """The group's discovery entry."""
 
 
 def serve_pod_groups(catalogue: Catalogue) -> None:
     """Register Workload and PodGroup."""
-    for version in GROUP["versions"]:
-        for entry in version["resources"]:
-            catalogue.add(api_resource(_NAME, version["version"], entry))
+    for entry in _ENTRIES:
+        catalogue.add(api_resource(_NAME, _VERSION, entry))
 
 
 def install_definition(cluster: Cluster) -> None:
@@ -157,4 +148,4 @@ def install_definition(cluster: Cluster) -> None:
     definition = CustomResourceDefinition.model_validate(
         {"metadata": {"name": f"{model.PLURAL}.{group}"}, "spec": spec}
     )
-    cluster.api.create(definition, lambda result, error: None)  # a snapshot may have brought it
+    cluster.api.create(definition, _ignore)  # a snapshot may have brought it

@@ -130,7 +130,7 @@ def _path(column: dict[str, Any]) -> list[Step]:
 
 
 def _name_and_age(obj: Object, ages: Ages) -> Cells:
-    return [name_of(obj), ages.of(obj)]
+    return [name_of(obj), ages.since(obj["metadata"].get("creationTimestamp"))]
 
 
 def _cell(found: list[Any], kind: str | None, ages: Ages) -> Any:

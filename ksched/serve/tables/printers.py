@@ -52,12 +52,6 @@ class Ages:
             return "<unknown>"
         return human_duration(int((self._now - datetime.fromisoformat(timestamp)).total_seconds()))
 
-    def of(self, obj: dict[str, object]) -> str:
-        """Return the age of an object."""
-        metadata = obj["metadata"]
-        assert isinstance(metadata, dict)
-        return self.since(metadata.get("creationTimestamp"))
-
 
 def between(start: str, end: str) -> str:
     """Format the time between two timestamps."""
