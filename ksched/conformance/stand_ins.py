@@ -274,9 +274,8 @@ def _fits(pod: Pod, node: Node) -> bool:
     spec = pod.spec
     if node.spec.unschedulable and not any(t.key == "node.kubernetes.io/unschedulable" for t in spec.tolerations):
         return False
-    return (
-        spec.selects(node) and find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
-    )
+    untolerated = find_untolerated(node.spec.taints, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE))
+    return untolerated is None and spec.selects(node)
 
 
 def _merged(created: list[Document], known: Any) -> list[Document]:

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Protocol
+from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.server import ApiServer
@@ -18,34 +18,47 @@ _STEPS_AT_ONCE = 2_000
 _SHORTEST_SLEEP = 0.001
 
 
-class Pace(Protocol):
-    """A strategy for advancing virtual time."""
-
-    def settle(self) -> None:
-        """Process all events that are due."""
-
-    def now(self) -> float:
-        """Return the time in seconds on the clock used for client timeouts."""
-
-    async def wait(self, seconds: float) -> None:
-        """Wait for ``seconds``."""
-
-    async def wait_for_change(self, seconds: float) -> None:
-        """Wait for :meth:`changed`, at most ``seconds``."""
-
-    def changed(self) -> None:
-        """Wake the clients that wait for a change."""
+async def wait_for_event(event: asyncio.Event, seconds: float) -> None:
+    """Wait until ``event`` is set, at most ``seconds``."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can lose a cancellation
+            await event.wait()
 
 
-class InProcess:
-    """Pacing for a single in-process caller: time jumps ahead whenever the caller waits."""
+class Pace:
+    """Base of the strategies for advancing virtual time, with wall-clock timeouts and concurrent waiters."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
-        self._changed = False
+        self._change = asyncio.Event()
+        self._wakeup = asyncio.Event()
+        """Set by a request, which may have scheduled events."""
 
     def settle(self) -> None:
+        """Process all events that are due."""
         self._kernel.drain(until=self._kernel.now)
+        self._wakeup.set()
+
+    def now(self) -> float:
+        """Return the time in seconds on the clock used for client timeouts."""
+        return time.monotonic()
+
+    async def wait(self, seconds: float) -> None:
+        """Wait for ``seconds``."""
+        await asyncio.sleep(seconds)
+
+    async def wait_for_change(self, seconds: float) -> None:
+        """Wait for :meth:`changed`, at most ``seconds``."""
+        await wait_for_event(self._change, seconds)
+
+    def changed(self) -> None:
+        """Wake the clients that wait for a change."""
+        self._change.set()
+        self._change = asyncio.Event()
+
+
+class InProcess(Pace):
+    """Pacing for a single in-process caller: time jumps ahead whenever the caller waits."""
 
     def now(self) -> float:
         return self._kernel.now / SECOND
@@ -54,48 +67,14 @@ class InProcess:
         self._kernel.run(self._kernel.now + int(seconds * SECOND))
 
     async def wait_for_change(self, seconds: float) -> None:
-        until = self._kernel.now + int(seconds * SECOND)
-        self._changed = False
-        while not self._changed and self._kernel.drain(until=until, most=1):
+        until, change = self._kernel.now + int(seconds * SECOND), self._change
+        while not change.is_set() and self._kernel.drain(until=until, most=1):
             pass
-        if not self._changed:
+        if not change.is_set():
             self._kernel.run(until)
 
-    def changed(self) -> None:
-        self._changed = True
 
-
-async def wait_for_event(event: asyncio.Event, seconds: float) -> None:
-    """Wait until ``event`` is set, at most ``seconds``."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):  # wait_for of Python 3.11 can lose a cancellation
-            await event.wait()
-
-
-class ServerPace:
-    """Base of server pacing, with wall-clock timeouts and concurrent waiters."""
-
-    def __init__(self, kernel: Kernel) -> None:
-        self._kernel = kernel
-        self._change = asyncio.Event()
-        self._wakeup = asyncio.Event()
-        """Set by a request, which may have scheduled events."""
-
-    def now(self) -> float:
-        return time.monotonic()
-
-    async def wait(self, seconds: float) -> None:
-        await asyncio.sleep(seconds)
-
-    async def wait_for_change(self, seconds: float) -> None:
-        await wait_for_event(self._change, seconds)
-
-    def changed(self) -> None:
-        self._change.set()
-        self._change = asyncio.Event()
-
-
-class RealTime(ServerPace):
+class RealTime(Pace):
     """``factor`` virtual seconds pass in each second of real time."""
 
     def __init__(self, kernel: Kernel, factor: float = 1) -> None:
@@ -128,16 +107,12 @@ class RealTime(ServerPace):
         return self._target() + 3600 * SECOND if upcoming is None else upcoming
 
 
-class WhileWaiting(ServerPace):
+class WhileWaiting(Pace):
     """Pacing that advances time only while a client waits, until no event is pending."""
 
     def __init__(self, kernel: Kernel) -> None:
         super().__init__(kernel)
         self._waiting = 0
-
-    def settle(self) -> None:
-        self._kernel.drain(until=self._kernel.now)
-        self._wakeup.set()
 
     async def wait_for_change(self, seconds: float) -> None:
         self._waiting += 1

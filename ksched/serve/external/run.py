@@ -27,7 +27,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.run_spec import ExternalScheduler, Progress, RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.serve.asgi import application, server_config
-from ksched.serve.backend import Backend, ServerPace, wait_for_event
+from ksched.serve.backend import Backend, Pace, wait_for_event
 from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
 from ksched.serve.external.observer import Observer
 from ksched.serve.handlers.router import RequestHandler
@@ -107,7 +107,7 @@ class _Server(uvicorn.Server):
         yield
 
 
-class _Clock(ServerPace):
+class _Clock(Pace):
     """Virtual time that stands still until :meth:`resume` and after the run, and otherwise follows the wall clock.
 
     Attributes:

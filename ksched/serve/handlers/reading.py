@@ -18,7 +18,7 @@ from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.serve.backend import Backend
+from ksched.serve.backend import Backend, Pace
 from ksched.serve.codecs.encoding import encode
 from ksched.serve.codecs.negotiation import Form
 from ksched.serve.messages import Request, Response, failure
@@ -241,7 +241,7 @@ class Reader:
             api.unwatch(served.model, watcher)
 
 
-def _put(waiting: deque[WatchEvent], event: WatchEvent, pace: Any, limit: int) -> None:
+def _put(waiting: deque[WatchEvent], event: WatchEvent, pace: Pace, limit: int) -> None:
     if len(waiting) >= limit:
         waiting.clear()
         event = WatchEvent(ERROR, errors.gone(0, 0))
