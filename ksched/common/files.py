@@ -12,7 +12,7 @@ from ksched.errors import InputError
 @contextmanager
 def replacing(path: Path, problem: str) -> Iterator[Path]:
     """Yield a temporary path that replaces ``path`` if the block succeeds. Report an OSError as ``problem``."""
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
+    temporary = path.parent / f".{path.name}.{os.getpid()}"
     try:
         yield temporary
         temporary.replace(path)

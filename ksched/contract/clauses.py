@@ -33,6 +33,7 @@ from ksched.tables import NodeTable, NodeView, PodView, UnknownName, noting_unkn
 from ksched.tables.factories import make_table
 
 _NATIVE_PREFIXES = ("hugepages-", "attachable-volumes-")
+_UNSTABLE = "state, clock or chance outside cycle"
 
 WORLDS = 12
 PODS = 6
@@ -62,7 +63,7 @@ class Subject:
     def probe(self) -> Probe:
         """Create a fresh instance; raise InputError on failure."""
         try:
-            created = Probe.of(self.found, self.args)
+            created = Probe(self.found.make(self.args))
             if self._initial_state is None:
                 self._initial_state = kept_state(created.plugin)
             return created
@@ -196,13 +197,13 @@ def same_twice(subject: Subject) -> Iterator[str]:
     for number, (_, table, pod) in enumerate(subject.questions()):
         first[number] = subject.answer(probe, table, pod)
         if first[number] != subject.answer(probe, table, pod):
-            yield f"asked about {_pod(pod)} twice in a row it answers differently: state, clock or chance outside cycle"
+            yield f"asked about pod {pod.name} twice in a row it answers differently: {_UNSTABLE}"
     with _shifted_clocks():
         for label, other in (("later, after other pods,", probe), ("a fresh instance", subject.probe())):
             questions = list(enumerate(subject.questions()))
             for number, (_, table, pod) in reversed(questions):
                 if subject.answer(other, table, pod) != first[number]:
-                    yield f"{label} it answers differently about {_pod(pod)}: state, clock or chance outside cycle"
+                    yield f"{label} it answers differently about pod {pod.name}: {_UNSTABLE}"
 
 
 def permutation(subject: Subject) -> Iterator[str]:
@@ -276,7 +277,7 @@ def signature(subject: Subject) -> Iterator[str]:
             own, second = subject.answer(probe, table, pod), subject.answer(probe, table, other)
             if own is not None and second is not None and own != second:
                 yield (
-                    f"signature() is equal for {_pod(pod)} and {_pod(other)}, but {_difference(own, second)}; "
+                    f"signature() is equal for pod {pod.name} and pod {other.name}, but {_difference(own, second)}; "
                     "let it return all that decides"
                 )
 
@@ -412,7 +413,7 @@ def plans(subject: Subject) -> Iterator[str]:
                 yield _without_hint(error)
                 continue
             if answers[0] != answers[1]:
-                yield f"place answers differently about the same {size} pods: state, clock or chance outside cycle"
+                yield f"place answers differently about the same {size} pods: {_UNSTABLE}"
             if table_state(table) != nodes:
                 yield "place changes the nodes it is shown"
 
@@ -513,10 +514,6 @@ def _difference(expected: Answer, got: Answer) -> str:
             if name not in right or left[name] != right[name]:
                 return f"{label} of node {name} is {left[name]!r} or {right.get(name)!r}"
     return "the answers differ"
-
-
-def _pod(pod: PodView) -> str:
-    return f"pod {pod.name}"
 
 
 def _without_hint(error: KschedError) -> str:

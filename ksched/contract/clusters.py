@@ -83,9 +83,10 @@ class Chooser(Protocol):
 
     def pick(self, options: Sequence[T]) -> T:
         """Return one of ``options``."""
+        return options[self.integer(0, len(options) - 1)]
 
 
-class Seeded:
+class Seeded(Chooser):
     """Choices from a numpy Generator: the same seed gives the same clusters, in every process."""
 
     def __init__(self, seed: int) -> None:
@@ -93,9 +94,6 @@ class Seeded:
 
     def integer(self, low: int, high: int) -> int:
         return int(self._rng.integers(low, high + 1))
-
-    def pick(self, options: Sequence[T]) -> T:
-        return options[self.integer(0, len(options) - 1)]
 
 
 def subset(choose: Chooser, options: Sequence[T], most: int) -> list[T]:

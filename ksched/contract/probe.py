@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.framework.batch_plan import checked_rows
-from ksched.framework.configure.registry import PluginClass
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
 from ksched.framework.decide.evaluation import PreFilterOutcome, merge
@@ -71,11 +70,6 @@ class Probe:
         self.plugin = plugin
         self.objects = objects if objects is not None else Listers()
         self.node_local: bool = bool(getattr(plugin, "node_local", False))
-
-    @classmethod
-    def of(cls, found: PluginClass, args: dict[str, Any] | None) -> Probe:
-        """Create a fresh instance with validated ``args``."""
-        return cls(found.make(args))
 
     def has(self, *methods: str) -> bool:
         """Return whether the plugin has one of ``methods``."""

@@ -67,13 +67,13 @@ class Row:
     baseline: Judgement
 
 
-def compared(policy: Explanation, baseline: Explanation, most: int = MOST_ROWS) -> Iterator[Row]:
+def compared(policy: Explanation, baseline: Explanation) -> Iterator[Row]:
     """List both chosen nodes, then each policy's next best in turn, then infeasible nodes."""
     chosen = [explanation.decision.node for explanation in (policy, baseline)]
     turns = zip_longest(policy.ranking()["node"], baseline.ranking()["node"])
     ordered = dict.fromkeys(name for name in chain(chosen, *turns, policy.nodes) if name is not None)
     mine, theirs = Judgements(policy), Judgements(baseline)
-    for name in list(ordered)[:most]:
+    for name in list(ordered)[:MOST_ROWS]:
         yield Row(name, mine[name], theirs[name])
 
 
@@ -98,11 +98,10 @@ class Judgements:
         explanation, row = self._explanation, self._row[node]
         position = self._position.get(node)
         if position is None and isinstance(explanation, StoredExplanation):
-            if len(self._position) == explanation.decision.feasible and explanation.decision.evaluated == len(
-                explanation.nodes
-            ):
+            saw_all = explanation.decision.evaluated == len(explanation.nodes)
+            if saw_all and len(self._position) == explanation.decision.feasible:
                 return Judgement(False, True, "rejected", None, {})
-            return Judgement(None, explanation.decision.evaluated == len(explanation.nodes), "not recorded", None, {})
+            return Judgement(None, saw_all, "not recorded", None, {})
         if position is None:
             return Judgement(False, bool(explanation.looked_at[row]), self._reasons.get(node, ""), None, {})
         scores = {

@@ -261,9 +261,7 @@ def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
 
 
 def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str, Any]:
-    shown = mine or other
-    if shown is None:  # one run has ended, and the other only repeats failures
-        shown = Choice(0, "", 0, "", None)
+    shown = mine or other or Choice(0, "", 0, "", None)  # one run has ended, and the other only repeats failures
     return {
         "decision": number,
         "time_us": shown.t_us,

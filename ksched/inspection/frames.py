@@ -10,7 +10,7 @@ from ksched.framework import QueuedPod, SchedulingQueue
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeTable, NodeView, PodView
 
-_SHOWN = {"cpu": (CPU, "_milli"), "memory": (MEMORY, "_b"), "pods": (PODS, "")}
+_LABELS = {CPU: "cpu_milli", MEMORY: "memory_b", PODS: "pods"}
 
 
 def nodes(table: NodeTable) -> pd.DataFrame:
@@ -22,11 +22,10 @@ def nodes(table: NodeTable) -> pd.DataFrame:
     """
     view = NodeView(table)
     columns: dict[str, Any] = {}
-    named = {name: f"{name}{suffix}" for name, suffix in _SHOWN.values()}
-    for resource in [name for name, _ in _SHOWN.values()] + [r for r in table.resources.values if r not in named]:
+    for resource in dict.fromkeys([*_LABELS, *table.resources.values]):
         allocatable, free = view.allocatable(resource), view.free(resource)
-        if resource in named or allocatable.any() or free.any():
-            label = named.get(resource, resource)
+        if resource in _LABELS or allocatable.any() or free.any():
+            label = _LABELS.get(resource, resource)
             columns[f"{label}_allocatable"], columns[f"{label}_free"] = allocatable, free
     columns["gpu_count"] = view.devices.count
     columns["gpu_milli_free"] = view.devices.milli_free

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import gc
 import os
-import tempfile
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -20,6 +19,7 @@ from typing import IO, Any, Final
 from pydantic import ValidationError
 
 from ksched.common import limits
+from ksched.common.files import replacing
 from ksched.documents import (
     Document,
     KeyPath,
@@ -485,17 +485,8 @@ def _fraction_of_a_byte(path: KeyPath, amount: str) -> str:
 
 @contextmanager
 def written_whole(path: Path) -> Iterator[IO[str]]:
-    """Open a text file for atomic writing: it appears only if the block succeeds."""
-    temporary: Path | None = None
-    try:
-        with tempfile.NamedTemporaryFile(
-            "w", encoding="utf-8", dir=path.parent, prefix=f".{path.name}.", delete=False
-        ) as file:
-            temporary = Path(file.name)
+    """Open a text file that only its owner may read, for atomic writing: it appears only if the block succeeds."""
+    with replacing(path, "cannot write") as temporary:
+        temporary.unlink(missing_ok=True)
+        with open(temporary, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:
             yield file
-        temporary.replace(path)
-    except OSError as error:
-        raise InputError(f"cannot write: {error.strerror or error}", where=str(path)) from None
-    finally:
-        if temporary is not None:
-            temporary.unlink(missing_ok=True)

@@ -8,7 +8,6 @@ once at the end, as there. All functions expect specs after defaulting and cache
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from ksched.objects.machinery.base import IdentityCache
@@ -137,7 +136,7 @@ def resized_requests(pod: Pod) -> tuple[dict[str, int], dict[str, int]] | None:
     infeasible = any(c.type == _RESIZE_PENDING and c.reason == "Infeasible" for c in status.conditions)
 
     def requested(container: Container) -> dict[str, int]:
-        asked = {name: quantity.nano for name, quantity in container.resources.requests.items()}
+        asked = _named(container)
         seen = reported.get(container.name)
         if seen is None or seen.resources is None:
             return asked
@@ -210,8 +209,10 @@ def containers_nano(
     total: dict[str, int] = {}
     for container in spec.containers:
         _add(total, _with(requested(container), non_missing or {}))
-    init = _init_maximum(spec.init_containers, non_missing or {}, requested, on_sidecar=partial(_add, total))
-    _raise_to(total, init)
+    sidecars, steps = _initialisation(spec.init_containers, non_missing or {}, requested)
+    _add(total, sidecars)
+    for step in steps:
+        _raise_to(total, step)
     return total
 
 
@@ -227,42 +228,29 @@ def containers_limits(spec: PodSpec) -> dict[str, int]:
     return containers_nano(spec.replaced(containers=containers, init_containers=init_containers))
 
 
-def _init_maximum(
-    containers: Iterable[Container],
-    non_missing: Mapping[str, int],
-    requested: Requested,
-    *,
-    on_sidecar: Callable[[Mapping[str, int]], None] | None = None,
-    on_step: Callable[[Mapping[str, int]], None] | None = None,
-) -> dict[str, int]:
-    """Return the maximum over the steps of initialisation: an init container and all sidecars started before it."""
+def _initialisation(
+    containers: Iterable[Container], non_missing: Mapping[str, int], requested: Requested
+) -> tuple[dict[str, int], list[dict[str, int]]]:
+    """Return the sum of the sidecars, and the steps: each init container with all sidecars started before it."""
     started: dict[str, int] = {}
-    maximum: dict[str, int] = {}
+    steps = []
     for container in containers:
-        sidecar = is_sidecar(container)
-        # An ordinary init container is not resized: its spec counts.
-        step = _with((requested if sidecar else _named)(container), non_missing)
-        if sidecar:
-            if on_sidecar is not None:
-                on_sidecar(step)
-            _add(started, step)
+        if is_sidecar(container):
+            _add(started, _with(requested(container), non_missing))
             step = dict(started)
         else:
+            step = _with(_named(container), non_missing)  # it is not resized: its spec counts
             _add(step, started)
-        if on_step is not None:
-            on_step(step)
-        _raise_to(maximum, step)
-    return maximum
+        steps.append(step)
+    return started, steps
 
 
 def _nonzero_on_node(spec: PodSpec) -> dict[str, int]:
     total = {CPU: 0, MEMORY: 0}
     for container in spec.containers:
         _add(total, _nonzero_of(_named(container)))
-    steps: list[dict[str, int]] = []
-    _init_maximum(spec.init_containers, {}, _named, on_step=lambda nano: steps.append(_nonzero_of(nano)))
-    for step in steps:
-        _raise_to(total, step)
+    for step in _initialisation(spec.init_containers, {}, _named)[1]:
+        _raise_to(total, _nonzero_of(step))
     for name in (CPU, MEMORY):
         if name in spec.overhead:
             total[name] += amount(name, spec.overhead[name])

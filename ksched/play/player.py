@@ -109,7 +109,7 @@ def _play(file: Play, cell: Cell) -> Record:
     )
     Observer(cluster, record)
     _await_registration(cluster)
-    last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {_identity(node): node for node in nodes}
+    last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {(type(node), node.key): node for node in nodes}
     for step in others:
         cluster.run(step.at_ns)
         _apply_step(cluster, step, last_applied)
@@ -162,15 +162,11 @@ def _apply_step(
         last_applied.pop((cls, key), None)
     merged, stored = [], cache(cluster.objects)
     for obj in step.apply:
-        cls, key = _identity(obj)
+        cls, key = type(obj), obj.key
         last = last_applied.get((cls, key))
         merged.append(obj if last is None else _merged(obj, last, stored(cls).get(key)))
         last_applied[cls, key] = obj
     cluster.submit_all(merged)
-
-
-def _identity(obj: KubeObject) -> tuple[type[KubeObject], str]:
-    return type(obj), f"{obj.namespace or 'default'}/{obj.name}" if obj.NAMESPACED else obj.name
 
 
 def _merged(new: Any, last: Any, live: Any) -> Any:

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import TypeVar
+from collections.abc import Callable
 
 from hypothesis import strategies as st
 
 from ksched.contract import clusters
 from ksched.objects import Pod
 
-T = TypeVar("T")
 
-
-class Drawn:
+class Drawn(clusters.Chooser):
     """Choices drawn by hypothesis, which shrink: integers towards the low end, options towards the first."""
 
     def __init__(self, draw: st.DrawFn | Callable[[st.SearchStrategy[int]], int]) -> None:
@@ -21,9 +18,6 @@ class Drawn:
 
     def integer(self, low: int, high: int) -> int:
         return self._draw(st.integers(low, high))
-
-    def pick(self, options: Sequence[T]) -> T:
-        return options[self.integer(0, len(options) - 1)]
 
 
 @st.composite

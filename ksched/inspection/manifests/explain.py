@@ -110,7 +110,9 @@ def explain_objects(
     added: tuple[str, ...] = ()
     refused = None
     if not target.pod.metadata.uid:
-        target, added, refused = _admitted(given, target)
+        new, refused = admit(given, target.pod)
+        settle_ephemeral(given, new)
+        target, added = replace(target, pod=new), tuple(find_additions(target.pod, new))
     given.put(target.beside)
     pod = PodView(given.admitted(target.pod, features))
     framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
@@ -159,13 +161,6 @@ def _explain_unbound(
         gated=framework.pre_enqueue(pod),
         missing=tuple(find_missing(given, pod, explanation.decision, stateful_set)),
     )
-
-
-def _admitted(given: Manifests, target: Target) -> tuple[Target, tuple[str, ...], str | None]:
-    """Admit a new pod; return it with warnings and the rejection reason, if any."""
-    new, refused = admit(given, target.pod)
-    settle_ephemeral(given, new)
-    return replace(target, pod=new), tuple(find_additions(target.pod, new)), refused
 
 
 def _profile_of(pod: PodView, configuration: SchedulerConfiguration) -> Profile:

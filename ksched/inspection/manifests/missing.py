@@ -9,11 +9,12 @@ from ksched.framework.decisions import Decision
 from ksched.framework.explain.explanation import Missing
 from ksched.inspection.manifests.objects import Manifests
 from ksched.inspection.manifests.target import WORKLOADS
-from ksched.objects import KubeObject, Namespace, ObjectMeta, Pod, PodAffinityTerm
+from ksched.objects import KubeObject, Namespace, ObjectMeta, Pod
 from ksched.objects.apis.apps import ReplicaSet, ReplicationController, StatefulSet
 from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.apis.scheduling import PriorityClass, priority_class
+from ksched.objects.core.label_keys import affinity_terms
 from ksched.objects.core.limits import RuntimeClass
 from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import NO_PROVISIONER, class_of
@@ -96,8 +97,8 @@ def _volumes(given: Manifests, pod: PodView, *, placed: bool) -> Iterator[Missin
 def _namespaces(given: Manifests, pod: PodView) -> Iterator[Missing]:
     if given.every(Namespace):
         return
-    own = any(term.namespace_selector for term in _terms(pod.pod))
-    if own or any(term.namespace_selector for other in given.every(Pod) for term in _terms(other)):
+    own = any(term.namespace_selector for term in affinity_terms(pod.spec))
+    if own or any(term.namespace_selector for other in given.every(Pod) for term in affinity_terms(other.spec)):
         why = f"a namespaceSelector of {'the pod' if own else 'other pods'} chooses them by their labels"
         yield Missing("Namespaces", why, "namespaces")
     elif find_namespace(given, pod.namespace) is None:
@@ -112,16 +113,6 @@ def find_namespace(given: Manifests, name: str) -> Namespace | None:
     members = (obj for kind in kinds for obj in given.every(kind) if obj.namespace == name)
     is_implied = any(_is_exported(obj) or (isinstance(obj, Pod) and obj.spec.node_name) for obj in members)
     return Namespace(metadata=ObjectMeta(name=name)) if is_implied or name in SYSTEM_NAMESPACES else None
-
-
-def _terms(pod: Pod) -> Iterator[PodAffinityTerm]:
-    affinity = pod.spec.affinity
-    for rules in (affinity.pod_affinity, affinity.pod_anti_affinity) if affinity else ():
-        if rules is not None:
-            yield from rules.required_during_scheduling_ignored_during_execution
-            for weighted in rules.preferred_during_scheduling_ignored_during_execution:
-                if weighted.pod_affinity_term is not None:
-                    yield weighted.pod_affinity_term
 
 
 def _others(given: Manifests) -> Iterator[Missing]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TypeVar
 
 from ksched.cluster.apiserver.registry import resource_name
@@ -158,16 +158,9 @@ def _check(obj: KubeObject) -> None:
 
 def kubernetes_of(objects: Iterable[KubeObject]) -> str | None:
     """Return the known Kubernetes version closest to the newest kubelet's, or None if no node reports one."""
-    minors = set(_minors(objects))
+    reports = (obj.status.node_info for obj in objects if isinstance(obj, Node))
+    minors = {int(found[1]) for info in reports if info and (found := _MINOR.match(info.kubelet_version or ""))}
     if not minors:
         return None
     known = [int(version.name.partition(".")[2]) for version in known_versions()]
     return f"1.{min(max(*minors, known[0]), known[-1])}"
-
-
-def _minors(objects: Iterable[KubeObject]) -> Iterator[int]:
-    for obj in objects:
-        info = obj.status.node_info if isinstance(obj, Node) else None
-        found = _MINOR.match(info.kubelet_version or "") if info else None
-        if found:
-            yield int(found[1])

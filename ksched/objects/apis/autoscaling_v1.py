@@ -55,18 +55,13 @@ def to_v2(document: Document) -> Document:
     if utilization is not None:
         target = {"type": "Utilization", "averageUtilization": utilization}
         metrics.append({"type": "Resource", "resource": {"name": "cpu", "target": target}})
-    behavior = _read(source_annotations, BEHAVIOR, dict)
-    spec |= {"metrics": metrics or spec.get("metrics", [])} | (
-        {"behavior": _uncapitalized(behavior)} if behavior else {}
-    )
+    spec["metrics"] = metrics or spec.get("metrics", [])
+    if behavior := _read(source_annotations, BEHAVIOR, dict):
+        spec["behavior"] = _uncapitalized(behavior)
     status.pop("currentCPUUtilizationPercentage", None)
-    current, conditions = (
-        _read(source_annotations, CURRENT_METRICS, list),
-        _read(source_annotations, CONDITIONS, list),
-    )
-    if current:
+    if current := _read(source_annotations, CURRENT_METRICS, list):
         status["currentMetrics"] = [_metric_to_v2(metric, "current") for metric in current]
-    if conditions:
+    if conditions := _read(source_annotations, CONDITIONS, list):
         status["conditions"] = conditions
     converted = with_annotations(document, annotations_without(document, ANNOTATIONS))
     return converted | {"apiVersion": "autoscaling/v2", "spec": spec, "status": status}

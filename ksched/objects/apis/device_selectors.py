@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from functools import cache, lru_cache, partial
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from ksched.errors import InputError
@@ -51,16 +52,12 @@ def shape_of(driver: str, device: Device) -> DeviceShape:
         for name, found in device.capacity.items()
     ]
     shared = bool(device.allow_multiple_allocations)
-    return DeviceShape(driver, shared, tuple(sorted(attributes, key=_name)), tuple(sorted(capacity)))
+    return DeviceShape(driver, shared, tuple(sorted(attributes, key=itemgetter(0, 1))), tuple(sorted(capacity)))
 
 
 def selects(selectors: Iterable[DeviceSelector], shape: DeviceShape) -> bool:
     """Return whether a device matches all selectors, stopping at the first mismatch."""
     return all(_is_true(selector.cel.expression or "" if selector.cel else "", shape) for selector in selectors)
-
-
-def _name(attribute: tuple[str, str, str, Any]) -> tuple[str, str]:
-    return attribute[:2]
 
 
 def _qualified(name: str, driver: str) -> tuple[str, str]:

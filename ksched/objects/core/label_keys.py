@@ -41,17 +41,19 @@ def label_keys(spec: PodSpec, *, affinity: bool = True, spread: bool = True) -> 
     """Return the labels of a pod with this spec that :func:`merge_label_keys` reads; most specs name none."""
     keys = [key for constraint in spec.topology_spread_constraints for key in constraint.match_label_keys if spread]
     if affinity and spec.affinity is not None:
-        for rules in (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity):
-            for term in _terms(rules) if rules is not None else ():
-                keys += (*term.match_label_keys, *term.mismatch_label_keys)
+        for term in affinity_terms(spec):
+            keys += (*term.match_label_keys, *term.mismatch_label_keys)
     return tuple(dict.fromkeys(keys))
 
 
-def _terms(rules: PodAffinity | PodAntiAffinity) -> Iterator[PodAffinityTerm]:
-    yield from rules.required_during_scheduling_ignored_during_execution
-    for weighted in rules.preferred_during_scheduling_ignored_during_execution:
-        if weighted.pod_affinity_term is not None:
-            yield weighted.pod_affinity_term
+def affinity_terms(spec: PodSpec) -> Iterator[PodAffinityTerm]:
+    """Yield the required and preferred terms of pod affinity and anti-affinity."""
+    for rules in (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity) if spec.affinity else ():
+        if rules is not None:
+            yield from rules.required_during_scheduling_ignored_during_execution
+            for weighted in rules.preferred_during_scheduling_ignored_during_execution:
+                if weighted.pod_affinity_term is not None:
+                    yield weighted.pod_affinity_term
 
 
 def _of_constraint(constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> TopologySpreadConstraint:

@@ -217,16 +217,10 @@ def jsonable(value: Any) -> Any:
     return value
 
 
-_JSON_NAMES: dict[type[KubeModel], tuple[tuple[str, str], ...]] = {}
-
-
-def json_names(cls: type[KubeModel]) -> tuple[tuple[str, str], ...]:
+@cache
+def json_names(cls: type[BaseModel]) -> tuple[tuple[str, str], ...]:
     """Return (attribute, JSON name) of every declared field, in order."""
-    names = _JSON_NAMES.get(cls)
-    if names is None:
-        names = tuple((name, field.alias or name) for name, field in cls.model_fields.items())
-        _JSON_NAMES[cls] = names
-    return names
+    return tuple((name, field.alias or name) for name, field in cls.model_fields.items())
 
 
 _K = TypeVar("_K")

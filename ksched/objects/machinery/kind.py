@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from operator import attrgetter
 from typing import Any, Final, Generic, TypeVar
 
@@ -114,10 +115,9 @@ class Kind(Generic[K]):
 
 def without_status(obj: K) -> K:
     """Clear the status of a new object, since only its controller may set it."""
-    empty = _EMPTY_STATUS.get(type(obj))
-    if empty is None:
-        empty = _EMPTY_STATUS[type(obj)] = type(obj)().status  # type: ignore[attr-defined]
-    return obj.replaced(status=empty)
+    return obj.replaced(status=_empty_status(type(obj)))
 
 
-_EMPTY_STATUS: dict[type[KubeObject], Any] = {}
+@cache
+def _empty_status(model: Any) -> Any:
+    return model().status
