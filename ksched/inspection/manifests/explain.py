@@ -14,8 +14,7 @@ from ksched.framework.framework import Framework
 from ksched.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
 from ksched.inspection.manifests.objects import Manifests, kubernetes_of
-from ksched.inspection.manifests.replicas import add_gang, find_replicas
-from ksched.inspection.manifests.target import Target, find
+from ksched.inspection.manifests.target import Target, add_gang, find, find_replicas
 from ksched.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet

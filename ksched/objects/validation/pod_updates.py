@@ -10,7 +10,7 @@ from ksched.objects.validation.affinity import REQUIRED, check_tolerations
 from ksched.objects.validation.containers import check_image
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.internal import differences, internal
-from ksched.objects.validation.pod_annotations import APP_ARMOR
+from ksched.objects.validation.pods import APP_ARMOR
 from ksched.objects.validation.values import MAX_INT32
 from ksched.objects.wellknown import MIRROR_POD
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.serve.backend import Backend
 from ksched.serve.discovery.documents import Document
-from ksched.serve.handlers import metrics, reviews, subresources
+from ksched.serve.handlers import metrics, subresources
 from ksched.serve.handlers.metrics import Metrics
 from ksched.serve.handlers.reading import Reader
 from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
-from ksched.serve.handlers.writing import Writer
+from ksched.serve.handlers.writing import REVIEWS, Writer, answer_review
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
 from ksched.serve.registry.definitions import GROUP, Definitions, install_definition, serve_pod_groups
 from ksched.serve.registry.resources import Catalogue, Target
@@ -82,8 +82,8 @@ class RequestHandler:
             raise wrong_method()
         if resource.kind == "Binding" and method == "POST":
             return await subresources.bind(self.backend, target._replace(name=""), request)
-        if resource.kind in reviews.ANSWERS and method == "POST":
-            return reviews.answer(target.served, request)
+        if resource.kind in REVIEWS and method == "POST":
+            return answer_review(target.served, request)
         if method == "GET" and not target.name and (target.watch or request.option("watch") in ("true", "1")):
             return self.reader.watch(target, request)
         verb = (_VERBS if target.name else _COLLECTION_VERBS).get(method)

@@ -14,6 +14,7 @@ from ksched.objects.kinds import default
 from ksched.objects.validation.field_errors import FieldErrors
 from ksched.serve.backend import Backend
 from ksched.serve.codecs.bodies import decode_as, read_as, read_body
+from ksched.serve.codecs.encoding import encode
 from ksched.serve.codecs.negotiation import Form
 from ksched.serve.handlers.reading import Reader, listed, selection_of
 from ksched.serve.handlers.warnings import warnings_of
@@ -327,3 +328,35 @@ def _orphans(served: Served, options: DeleteOptions) -> list[str]:
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or "
         f"set propagationPolicy={ORPHAN} to suppress this warning"
     ]
+
+
+# -- reviews -----------------------------------------------------------------------------------------------------------
+
+_ALLOWED = {"allowed": True}
+REVIEWS: dict[str, dict[str, Any]] = {
+    "SelfSubjectAccessReview": _ALLOWED,
+    "LocalSubjectAccessReview": _ALLOWED,
+    "SubjectAccessReview": _ALLOWED,
+    "SelfSubjectRulesReview": {
+        "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
+        "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
+        "incomplete": False,
+    },
+    "SelfSubjectReview": {
+        "userInfo": {"username": "admin", "uid": "admin-uid", "groups": ["system:masters", "system:authenticated"]}
+    },
+    "TokenReview": {"user": {}, "error": "invalid bearer token"},
+}
+"""The status of authentication and authorization reviews, by kind. The only user is allowed everything."""
+
+
+def answer_review(served: Served, request: Request) -> Response:
+    """Handle a POST of a review, which is not stored."""
+    form, options = Form(request), write_options(request, "CreateOptions")
+    resource = served.resource
+    question, warnings = _read(served, request, options)
+    document = {"kind": resource.kind, "apiVersion": resource.api_version} | question
+    reply = encode(document | {"status": REVIEWS[resource.kind]}, served.go_type)
+    response = form.response(201, served, [reply], None)
+    response.warnings += warnings
+    return response
