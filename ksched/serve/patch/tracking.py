@@ -88,7 +88,7 @@ def _with_unchanged(wanted: Any, current: Any, before: Document, after: Document
     """Reuse the parts of ``current`` that encode identically, since empty values have several representations."""
     kept = {
         name: getattr(current, name)
-        for name, shown in json_names(type(current))
+        for name, shown in json_names(current.__class__)
         if name != "metadata" and shown in before and before[shown] == after.get(shown)
     }
     return wanted.replaced(**kept)
