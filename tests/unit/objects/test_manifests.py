@@ -517,3 +517,10 @@ def test_any_text_is_read_or_refused_with_an_input_error(text):
             read_manifests(text + "\n")
         except InputError as error:
             assert str(error)
+
+
+def test_the_working_directory_is_refused_as_a_file(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(InputError, match="cannot write"):
+        write_manifests(read_manifests(POD), ".")
+    assert not list(tmp_path.iterdir())
