@@ -7,6 +7,7 @@ in (leader election, profiling) are accepted and have no effect here.
 import math
 from pathlib import Path
 from typing import Any, NamedTuple, Self
+from urllib.parse import urlsplit
 
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 from pydantic.alias_generators import to_snake
@@ -154,6 +155,10 @@ class ExtenderSpec(CamelOptions):
     def _supported(self) -> Self:
         if not self.url_prefix.startswith(("http://", "python:")):
             raise ValueError(f"urlPrefix {self.url_prefix!r} must begin with http:// or python:")
+        try:
+            _ = self.url_prefix.startswith("http://") and urlsplit(self.url_prefix).port
+        except ValueError:
+            raise ValueError(f"urlPrefix {self.url_prefix!r} must have the form http://HOST:PORT/PATH") from None
         if self.enable_https or self.tls_config:
             raise ValueError("extenders over TLS are not supported")
         if self.prioritize_verb and self.weight <= 0:

@@ -445,6 +445,7 @@ MISTAKES: list[tuple[str, list[dict[str, Any]], str]] = [
     ("a resource that is not extended", [{"managedResources": [{"name": "cpu"}]}], "invalid extended resource name"),
     ("TLS", [{"enableHTTPS": True}], "TLS"),
     ("an address of another kind", [{"urlPrefix": "ftp://x"}], "must begin with http://"),
+    ("a port that is no number", [{"urlPrefix": "http://127.0.0.1:abc"}], "http://HOST:PORT/PATH"),
     ("a timeout that is none", [{"httpTimeout": "soon"}], "'soon' is not a duration"),
     ("a misspelt key", [{"filterverb": "filter"}], "filterverb"),
 ]
