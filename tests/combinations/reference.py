@@ -127,7 +127,7 @@ def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str
 
 def _is_suspended(run: Observed, job: Job, pod: dict) -> bool:
     """Tell whether a job policy stopped a pod in order to resume it."""
-    resuming = ("MaxMinFairness", "MarginalGain", "RackConsolidation", "CriticalPathFirst")
+    resuming = ("MaxMinFairness", "MarginalGain", "RackConsolidation", "CriticalPathFirst", "Learner")
     return pod["outcome"] == "preempted" and any(
         event["action"] not in ("wait", "start")
         and (event["job"] == job.name if job.gang_min > 1 else event["pod"] == pod["pod"])

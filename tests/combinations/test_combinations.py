@@ -40,6 +40,10 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "jobs are not moved in every round for one that a filter refuses": (
+        14094,
+        "marginal_gain on_preemption etcd_latency scaling refusing_filter",
+    ),
     "a job that migrates keeps its quota": (
         13609,
         "gangs multi_node_jobs taints priorities rack_consolidation kueue reclaim",

@@ -445,6 +445,7 @@ class JobLevel:
         for job, start, uids in admitted:
             nodes = sorted(filter(None, map(self._capacity.table.node_of, uids)))
             if len(nodes) < len(uids) and job.queued:
+                job.has_stalled = True
                 self.touch(job)
                 self._cancel_unreserved()
                 if uids[0] in self._limits:

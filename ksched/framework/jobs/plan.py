@@ -333,9 +333,8 @@ class JobPlan:
             raise self._impossible(row, f"size {size} is not in its range {job.min_size} to {self._jobs.max_size[row]}")
         if least > limit:
             return f"it is held at {limit} pods"
-        if among is None and not (
-            len(victims) or job.nodes or job.start or row in self.changes or self._planner.has_domains
-        ):
+        has_history = job.nodes or job.start or job.has_stalled or row in self.changes
+        if among is None and not (has_history or len(victims) or self._planner.has_domains):
             # The common case: a waiting job either fits on the free capacity or not.
             shapes = job.shapes_at(most)
             rows = self.capacity.fit(shapes, self.free, None, self._vacated)

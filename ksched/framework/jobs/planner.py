@@ -150,7 +150,8 @@ class Planner:
     ) -> tuple[list[int], list[int]] | str:
         """Find nodes for at ``least`` some of a job's pods, and the victims that this takes.
 
-        The profile's filters confirm nodes that the policy chose or that victims have to vacate.
+        The profile's filters confirm nodes that the policy chose or that victims have to vacate. For a job that has
+        stalled before, they confirm any node that pods are to leave.
 
         Returns:
             Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
@@ -162,7 +163,7 @@ class Planner:
             if len(rows) < least:
                 return problem
             rejected = {}
-            if rows and (evicted or limits is not None or chosen_fit):
+            if rows and (evicted or limits is not None or chosen_fit or (job.has_stalled and vacated[rows].any())):
                 stopped = list(stopped)
                 own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
                 rejected = self._rejections(job, shapes[0], own, [*stopped, *(victim for _, victim, _ in evicted)])

@@ -98,6 +98,8 @@ class Job:
     """Its ``done_s`` when a job policy last stopped it."""
     is_listed: bool = False
     was_interrupted: bool = False
+    has_stalled: bool = False
+    """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
     unfinished: frozenset[int] = frozenset()
     """The indexes of its pods that left without having done their work, until a replacement has. Like ``most_pods``,
     it is kept only for the log of completed jobs."""
