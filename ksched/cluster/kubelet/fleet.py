@@ -161,7 +161,7 @@ class Kubelets:
         self._silenced[node_name] += 1
         if self._silenced[node_name] == 1:
             report_ready(self._reporter, self._clock, node_name)
-            self._heartbeats.stop(node_name)
+            self._heartbeats.report(node_name, is_reachable=False)
             for listener in self.on_silence:
                 listener(node_name, False)
 
@@ -171,7 +171,7 @@ class Kubelets:
         self._silenced[node_name] -= 1
         if not self._silenced[node_name]:
             del self._silenced[node_name]
-            self._heartbeats.resume(node_name)
+            self._heartbeats.report(node_name, is_reachable=True)
             report_ready(self._reporter, self._clock, node_name)
             for listener in self.on_silence:
                 listener(node_name, True)
@@ -221,7 +221,7 @@ class Kubelets:
         if self._silenced.pop(node.name, 0):
             for listener in self.on_silence:
                 listener(node.name, True)
-            self._heartbeats.resume(node.name)  # its lease is deleted with it
+            self._heartbeats.report(node.name, is_reachable=True)  # its lease is deleted with it
         self._stop(node.name)
 
     def _stop(self, node_name: str) -> None:

@@ -125,15 +125,8 @@ class Heartbeats:
         self._pending: dict[str, bool] = {}
         """Whether the node is reachable, for each pending lease write."""
 
-    def stop(self, name: str) -> None:
-        """Renew the node's lease for the last time."""
-        self._say(name, is_reachable=False)
-
-    def resume(self, name: str) -> None:
-        """Resume the node's heartbeats."""
-        self._say(name, is_reachable=True)
-
-    def _say(self, name: str, *, is_reachable: bool) -> None:
+    def report(self, name: str, *, is_reachable: bool) -> None:
+        """Resume the node's heartbeats or, if it is unreachable, renew its lease for the last time."""
         is_writing = name in self._pending
         self._pending[name] = is_reachable
         if not is_writing:

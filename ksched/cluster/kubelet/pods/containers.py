@@ -64,6 +64,11 @@ class ContainerRun:
             return self.has_exited and self.now is not None and self.now.exit_code == 0
         return self.is_running and (self.prober is None or (self.prober.started and self.prober.ready))
 
+    @property
+    def lets_next_start(self) -> bool:
+        """Whether the container after this init container may start: a sidecar has started up, any other succeeded."""
+        return self.is_started if self.role == SIDECAR else self.is_ready
+
     def should_restart(self, policy: str | None) -> bool:
         """Return whether the container restarts after terminating (ShouldContainerBeRestarted)."""
         assert self.now is not None
@@ -122,17 +127,13 @@ def next_actions(
     stop: list[ContainerRun] = []
     latest = max((number for number, run in enumerate(init) if run.now is not None), default=0) if init else 0
     for number, run in enumerate(init):
-        has_passed = has_initialized or number < latest
-        if run.role == SIDECAR:
-            if run.now is None or run.now.state == EXITED:
+        blocks = not (has_initialized or number < latest or run.lets_next_start)
+        if blocks or run.role == SIDECAR:
+            if run.now is None or (run.has_exited and run.should_restart(policy)):
                 start.append(run)
-            elif _must_stop(run):
+            elif run.role == SIDECAR and _must_stop(run):
                 stop.append(run)
-            if not has_passed and not run.is_started:
-                return Actions(start, stop)
-        elif not has_passed and not run.is_ready:
-            if run.now is None or (run.now.state == EXITED and run.should_restart(policy)):
-                start.append(run)
+        if blocks:
             return Actions(start, stop, is_over=run.has_exited and run not in start)
     keeps = False
     for run in main:

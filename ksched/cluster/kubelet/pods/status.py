@@ -115,12 +115,8 @@ def _readiness(phase: str, containers: Iterable[ContainerStatus]) -> _ConditionC
 def _initialization(phase: str, worker: PodWorker) -> _ConditionContent:
     if phase == SUCCEEDED:
         return _ConditionContent("True", "PodCompleted")
-    if worker.has_initialized:
-        return _YES
-    missing = [
-        run.spec.name or "" for run in worker.init if not (run.is_started if run.role == SIDECAR else run.is_ready)
-    ]
-    if not missing:
+    missing = [run.spec.name or "" for run in worker.init if not run.lets_next_start]
+    if worker.has_initialized or not missing:
         return _YES
     return _ConditionContent(
         "False", "ContainersNotInitialized", f"containers with incomplete status: [{' '.join(missing)}]"
