@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple
+import hashlib
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from ksched.cluster.apiserver.client import Client, PersistentClient
 from ksched.cluster.clock import Clock
@@ -11,11 +13,9 @@ from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.kubelet.context import deferred_while_stalled
 from ksched.cluster.kubelet.execution.behavior import Used, unknown_containers
 from ksched.cluster.kubelet.node.admission import Capacity, Needs, Refusal, needs_of
-from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target
+from ksched.cluster.kubelet.node.eviction import EvictionManager, disruption_target, is_critical, victims
 from ksched.cluster.kubelet.node.image_manager import ImageManager
-from ksched.cluster.kubelet.node.preemption import is_critical, victims
 from ksched.cluster.kubelet.node.status import NodeStatusManager
-from ksched.cluster.kubelet.pods.static_pods import StaticPods
 from ksched.cluster.kubelet.pods.status_manager import StatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker, StartUp
 from ksched.cluster.kubelet.runtime.cri import EXITED, ContainerRuntime, PodSandbox, RuntimeContainer
@@ -24,6 +24,9 @@ from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.ignored import ignored_fields
+from ksched.objects.kinds import default
+from ksched.objects.machinery.meta import OwnerReference
+from ksched.objects.manifests import parse
 from ksched.objects.wellknown import FINISHED, MIRROR_POD, RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 
@@ -318,3 +321,63 @@ class Kubelet:
             worker.round.is_cancelled = True
         worker.cancel_timers()
         worker.remove_containers()
+
+
+HASH: Final = "kubernetes.io/config.hash"
+_SOURCE: Final = "kubernetes.io/config.source"
+
+
+class StaticPods:
+    """The static pods of one node, and their mirror pods (pkg/kubelet/pod/mirror_client.go).
+
+    A mirror pod only shows the status. If deleted, it is recreated and the static pod keeps running.
+    """
+
+    def __init__(self, kubelet: Kubelet, client: PersistentClient) -> None:
+        self._kubelet = kubelet
+        self._client = client
+        self._workers: dict[str, PodWorker] = {}
+        """By the hash that a pod and its mirror carry."""
+
+    def start(self, manifests: Iterable[Mapping[str, Any]]) -> None:
+        """Run the pods of these manifests that belong to this node."""
+        for manifest in manifests:
+            pod: Any = default(parse(manifest))
+            if pod.spec.selects(self._kubelet.capacity.node):
+                pod = self._placed(pod, manifest)
+                self._workers[pod.metadata.uid] = self._kubelet.run_static(pod)
+                self._create_mirror(pod)
+
+    def mirror_changed(self, mirror: Pod) -> None:
+        """Track a new or updated mirror pod; delete it if orphaned or terminating."""
+        worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
+        if worker is None or mirror.metadata.deletion_timestamp is not None:
+            meta = mirror.metadata
+            self._client.delete(Pod, meta.namespace, mirror.name, uid=meta.uid, grace_seconds=0)
+            return
+        is_new = worker.mirror is None
+        worker.mirror = mirror
+        if is_new:
+            self._kubelet.statuses.report(worker)
+
+    def mirror_deleted(self, mirror: Pod) -> None:
+        """Recreate a deleted mirror pod."""
+        worker = self._workers.get(mirror.metadata.annotations[MIRROR_POD])
+        if worker is not None:
+            worker.mirror = None
+            self._create_mirror(worker.pod)
+
+    def _placed(self, pod: Pod, manifest: Mapping[str, Any]) -> Pod:
+        node = self._kubelet.node_name
+        digest = hashlib.md5(json.dumps([manifest, node], sort_keys=True).encode(), usedforsecurity=False).hexdigest()
+        annotations = pod.metadata.annotations | {HASH: digest, _SOURCE: "file"}
+        meta = pod.metadata.replaced(name=f"{pod.name}-{node}", uid=digest, annotations=annotations)
+        return pod.replaced(metadata=meta, spec=pod.spec.replaced(node_name=node))
+
+    def _create_mirror(self, pod: Pod) -> None:
+        meta, node = pod.metadata, self._kubelet.capacity.node
+        owner = OwnerReference(api_version="v1", kind="Node", name=node.name, uid=node.metadata.uid, controller=True)
+        annotations = meta.annotations | {MIRROR_POD: meta.annotations[HASH]}
+        self._client.create(
+            pod.replaced(metadata=meta.replaced(uid=None, annotations=annotations, owner_references=(owner,)))
+        )
