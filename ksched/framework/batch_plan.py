@@ -74,7 +74,7 @@ class BatchPlan:
             if found is not None:
                 return found
             misfit = True
-        if node_name is None or misfit or self._version != self._current_version(evaluation):
+        if node_name is None or misfit or not self._is_current(evaluation):
             node_name = self._make(evaluation)
             found = self._filter_node(evaluation, node_name) if node_name else None
             if found is not None:
@@ -91,9 +91,7 @@ class BatchPlan:
         if not found.count:
             return None
         if self._version is not None:
-            self._version = self._version._replace(
-                usage=self._version.usage + 1
-            )  # by the pod itself, once it is placed
+            self._version = self._version._replace(usage=self._version.usage + 1)  # once the pod is placed
         return found
 
     def _without_node(self, evaluation: Evaluation, misfit: bool) -> Filtered:
@@ -130,6 +128,18 @@ class BatchPlan:
         table = self._framework.table
         nodes = sum(table.logs[group].position for group in GROUPS if group != USAGE)
         return _StateVersion(evaluation.cycle.time_ns, table.structure, nodes, table.logs[USAGE].position)
+
+    def _is_current(self, evaluation: Evaluation) -> bool:
+        """Return whether the plan still holds. Time alone does not outdate it while pods await their planned nodes.
+
+        Otherwise, if cycles take time, each pod that is left out could make a plan that leaves out the next one.
+        """
+        version, queue = self._current_version(evaluation), self._framework.pods.queue
+        if self._version is None or queue is None or version.now == self._version.now:
+            return version == self._version
+        planned = (queue.find(uid) for uid, name in self._nodes.items() if name)
+        is_under_way = any(queued is not None and queued.place is Place.ACTIVE for queued in planned)
+        return is_under_way and version._replace(now=self._version.now) == self._version
 
     def _make(self, evaluation: Evaluation) -> str:
         """Request a new plan and return the current pod's node."""

@@ -40,6 +40,7 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a batch plan is carried out although cycles take time": (14884, "services batches scheduler_latency"),
     "jobs are not moved in every round for one that a filter refuses": (
         14094,
         "marginal_gain on_preemption etcd_latency scaling refusing_filter",
