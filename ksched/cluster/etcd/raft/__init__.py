@@ -11,7 +11,6 @@ from ksched.cluster.etcd.raft.errors import (
     ProposalDropped,
     RaftError,
     SnapshotOutOfDate,
-    Unavailable,
 )
 from ksched.cluster.etcd.raft.messages import (
     Entry,
@@ -53,5 +52,4 @@ __all__ = [
     "Snapshot",
     "SnapshotOutOfDate",
     "SoftState",
-    "Unavailable",
 ]

@@ -8,6 +8,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from ksched.cluster.etcd.raft.configuration import NO_LIMIT
 from ksched.cluster.etcd.raft.messages import EntryType, Message, MessageType, Role
 
 if TYPE_CHECKING:
@@ -28,16 +29,11 @@ RESPONSE_TO = {
 
 
 def hup(raft: Raft, campaign: Campaign) -> None:
-    """Campaigns, if the member is in a position to."""
-    if raft.role is not Role.LEADER and raft.promotable() and not _has_unapplied_conf_changes(raft):
-        campaign_for(raft, campaign)
-
-
-def _has_unapplied_conf_changes(raft: Raft) -> bool:
-    log = raft.log
-    if log.applied >= log.committed:
-        return False
-    return any(entry.type is not EntryType.NORMAL for entry in log.slice(log.applied + 1, log.committed + 1))
+    """Campaigns, if the member is in a position to: not before it has applied every committed conf change."""
+    if raft.role is not Role.LEADER and raft.promotable():
+        unapplied = raft.log.next_committed(NO_LIMIT)
+        if all(entry.type is EntryType.NORMAL for entry in unapplied):
+            campaign_for(raft, campaign)
 
 
 def campaign_for(raft: Raft, campaign: Campaign) -> None:

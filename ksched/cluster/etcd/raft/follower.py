@@ -55,23 +55,15 @@ def _handle_heartbeat(raft: Raft, m: Message) -> None:
 
 
 def _handle_snapshot(raft: Raft, m: Message) -> None:
-    snapshot = m.snapshot or Snapshot()
-    restored = _restore(raft, snapshot)
-    index = raft.log.last_index() if restored else raft.log.committed
-    raft.send(Message(MessageType.APP_RESP, m.sender, index=index))
-
-
-def _restore(raft: Raft, snapshot: Snapshot) -> bool:
-    """Replaces log and configuration by the snapshot; False if there is no need or no place for it."""
-    log = raft.log
-    if snapshot.index <= log.committed or raft.id not in snapshot.configuration.members():
-        return False
-    if log.matches(snapshot.index, snapshot.term):
-        log.commit_to(snapshot.index)
-        return False
-    log.restore(snapshot)
-    raft.tracker.switch(snapshot.configuration, log.last_index())
-    return True
+    """Replaces log and configuration by the snapshot, if there is a need and a place for it."""
+    log, snapshot = raft.log, m.snapshot or Snapshot()
+    if snapshot.index > log.committed and raft.id in snapshot.configuration.members():
+        if log.matches(snapshot.index, snapshot.term):
+            log.commit_to(snapshot.index)
+        else:
+            log.restore(snapshot)
+            raft.tracker.switch(snapshot.configuration, log.last_index())
+    raft.send(Message(MessageType.APP_RESP, m.sender, index=log.committed))
 
 
 def _handle_timeout_now(raft: Raft, m: Message) -> None:

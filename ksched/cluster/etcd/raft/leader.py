@@ -62,11 +62,11 @@ def _check_conf_changes(raft: Raft, entries: Sequence[Entry]) -> Sequence[Entry]
     return checked
 
 
-def broadcast_append(raft: Raft) -> None:
-    """Sends every follower the entries it lacks, or at least the commit index."""
+def broadcast_append(raft: Raft, *, even_empty: bool = True) -> None:
+    """Sends every follower the entries it lacks, or with ``even_empty`` at least the commit index."""
     for member in raft.tracker.progress:
         if member != raft.id:
-            send_append(raft, member)
+            send_append(raft, member, even_empty=even_empty)
 
 
 def send_append(raft: Raft, to: int, *, even_empty: bool = True) -> bool:
@@ -157,8 +157,6 @@ def _handle_rejection(raft: Raft, m: Message, progress: Progress) -> None:
     if m.log_term:
         hint, _ = raft.log.find_conflict_by_term(hint, m.log_term)
     if progress.maybe_decrease_to(m.index, hint):
-        if progress.state is ProgressState.REPLICATE:
-            progress.become_probe()
         send_append(raft, m.sender)
 
 
@@ -170,21 +168,3 @@ def handle_heartbeat_response(raft: Raft, m: Message, progress: Progress) -> Non
         send_append(raft, m.sender)
     if m.context:
         read_requests.acknowledge(raft, m.sender, m.context)
-
-
-def report_unreachable(raft: Raft, member: int) -> None:
-    """What was streamed to the member is probably lost: starts to probe."""
-    progress = raft.tracker.progress.get(member)
-    if progress is not None and progress.state is ProgressState.REPLICATE:
-        progress.become_probe()
-
-
-def report_snapshot(raft: Raft, member: int, *, arrived: bool) -> None:
-    """The snapshot sent to the member arrived, or did not. Either way appends wait for a sign of life."""
-    progress = raft.tracker.progress.get(member)
-    if progress is None or progress.state is not ProgressState.SNAPSHOT:
-        return
-    if not arrived:
-        progress.pending_snapshot = 0
-    progress.become_probe()
-    progress.paused = True

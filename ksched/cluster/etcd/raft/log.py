@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from ksched.cluster.etcd.raft.configuration import NO_LIMIT
 from ksched.cluster.etcd.raft.errors import Compacted, InvariantViolated, Unavailable
-from ksched.cluster.etcd.raft.messages import Entry, Snapshot, encoded_size, limit_size
+from ksched.cluster.etcd.raft.messages import Entry, Snapshot, limit_size
 from ksched.cluster.etcd.raft.storage import MemoryStorage
 
 
@@ -21,15 +21,11 @@ class Unstable:
 
     __slots__ = ("entries", "in_progress", "offset", "snapshot")
 
-    def __init__(self, offset: int) -> None:
-        self.snapshot: Snapshot | None = None
+    def __init__(self, offset: int, snapshot: Snapshot | None = None) -> None:
+        self.snapshot = snapshot
         self.entries: list[Entry] = []
         self.offset = offset
         self.in_progress = offset
-
-    def last_index(self) -> int:
-        """Where the whole log ends: what is stored ends at ``offset`` or is about to."""
-        return self.offset + len(self.entries) - 1
 
     def has_next_entries(self) -> bool:
         return self.offset + len(self.entries) > self.in_progress
@@ -40,8 +36,7 @@ class Unstable:
 
     def accept(self) -> None:
         """Everything here has been handed out for writing."""
-        if self.entries:
-            self.in_progress = self.offset + len(self.entries)
+        self.in_progress = self.offset + len(self.entries)
 
     def stable_to(self, index: int, term: int) -> None:
         """Entries up to ``index`` are durable, if the one there is still the one of ``term`` that was written."""
@@ -51,28 +46,13 @@ class Unstable:
             self.offset = index + 1
             self.in_progress = max(self.in_progress, self.offset)
 
-    def snapshot_stable_to(self, index: int) -> None:
-        if self.snapshot is not None and self.snapshot.index == index:
-            self.snapshot = None
-
-    def restore(self, snapshot: Snapshot) -> None:
-        """Replaces all entries by ``snapshot``."""
-        self.snapshot = snapshot
-        self.entries = []
-        self.offset = self.in_progress = snapshot.index + 1
-
     def append(self, entries: Sequence[Entry]) -> None:
         """Adds entries, in place of those from the first one's index on."""
         first = entries[0].index
-        if first == self.offset + len(self.entries):
-            self.entries.extend(entries)
-        elif first <= self.offset:
-            self.entries = list(entries)
-            self.offset = self.in_progress = first
-        else:
-            self.entries[first - self.offset :] = entries
-            # What is being written from there on is void: its replacement has to be written, too.
-            self.in_progress = min(self.in_progress, first)
+        self.offset = min(self.offset, first)
+        self.entries[first - self.offset :] = entries
+        # What is being written from there on is void: its replacement has to be written, too.
+        self.in_progress = min(self.in_progress, first)
 
     def slice(self, low: int, high: int) -> list[Entry]:
         if not self.offset <= low <= high <= self.offset + len(self.entries):
@@ -96,7 +76,8 @@ class RaftLog:
         return snapshot.index + 1 if snapshot is not None else self._storage.first_index()
 
     def last_index(self) -> int:
-        return self.unstable.last_index()
+        """Where the whole log ends: what is stored ends at the unstable offset or is about to."""
+        return self.unstable.offset + len(self.unstable.entries) - 1
 
     def last_entry(self) -> tuple[int, int]:
         """Index and term of the last entry."""
@@ -152,12 +133,7 @@ class RaftLog:
         stored = self._storage.entries(low, cut, max_size)
         if high <= unstable.offset or len(stored) < cut - low:
             return stored
-        room = max_size - encoded_size(stored)
-        rest = limit_size(unstable.slice(unstable.offset, high), room)
-        # The one entry limit_size always gives may be too much here.
-        if encoded_size(rest) > room:
-            return stored
-        return [*stored, *rest]
+        return limit_size([*stored, *unstable.slice(unstable.offset, high)], max_size)
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Adds entries, in place of those from the first one's index on; committed ones are never replaced."""
@@ -189,15 +165,9 @@ class RaftLog:
 
         A log that has ``term`` at ``index`` cannot agree with ours behind that entry.
         """
-        while index > 0:
-            try:
-                own_term = self.term(index)
-            except (Compacted, Unavailable):
-                return index, 0
-            if own_term <= term:
-                return index, own_term
+        while (own_term := self.term_or_zero(index)) > term:
             index -= 1
-        return 0, 0
+        return index, own_term
 
     def commit_to(self, index: int) -> None:
         if index <= self.committed:
@@ -242,4 +212,4 @@ class RaftLog:
     def restore(self, snapshot: Snapshot) -> None:
         """Replaces the log by a snapshot from the leader."""
         self.committed = snapshot.index
-        self.unstable.restore(snapshot)
+        self.unstable = Unstable(snapshot.index + 1, snapshot)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from enum import IntEnum
+from enum import IntEnum, nonmember
 from typing import Any
 
 from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
@@ -17,9 +17,7 @@ from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
 class Named(IntEnum):
     """An enumeration whose text is etcd's, a prefix and the name in camel case: ``APP_RESP`` reads ``MsgAppResp``."""
 
-    @property
-    def prefix(self) -> str:
-        raise NotImplementedError
+    prefix: str
 
     def __str__(self) -> str:
         return self.prefix + self.name.title().replace("_", "")
@@ -37,9 +35,7 @@ class EntryType(Named):
     CONF_CHANGE = 1
     CONF_CHANGE_V2 = 2
 
-    @property
-    def prefix(self) -> str:
-        return "Entry"
+    prefix = nonmember("Entry")
 
 
 @dataclass(slots=True)
@@ -96,9 +92,7 @@ class MessageType(Named):
     PRE_VOTE = 17
     PRE_VOTE_RESP = 18
 
-    @property
-    def prefix(self) -> str:
-        return "Msg"
+    prefix = nonmember("Msg")
 
 
 # Messages that only make sense from a member of the configuration.
@@ -136,11 +130,6 @@ class Message:
     context: Any = None
 
 
-def encoded_size(entries: Sequence[Entry]) -> int:
-    """Bytes of the entries as they are stored or sent."""
-    return sum([entry.size for entry in entries]) + ENTRY_OVERHEAD * len(entries)
-
-
 def limit_size(entries: Sequence[Entry], max_size: int) -> Sequence[Entry]:
     """The longest prefix of at most ``max_size`` encoded bytes, but at least one entry if there is any."""
     if max_size >= NO_LIMIT:
@@ -159,9 +148,7 @@ class Role(Named):
     LEADER = 2
     PRE_CANDIDATE = 3
 
-    @property
-    def prefix(self) -> str:
-        return "State"
+    prefix = nonmember("State")
 
 
 @dataclass(slots=True, frozen=True)

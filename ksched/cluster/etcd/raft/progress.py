@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass, field
+from enum import nonmember
 
 from ksched.cluster.etcd.raft.configuration import Configuration, VoteResult
 from ksched.cluster.etcd.raft.errors import InvariantViolated
@@ -18,9 +19,7 @@ class ProgressState(Named):
     REPLICATE = 1
     SNAPSHOT = 2
 
-    @property
-    def prefix(self) -> str:
-        return "State"
+    prefix = nonmember("State")
 
 
 @dataclass(slots=True)
@@ -99,18 +98,16 @@ class Progress:
         if index <= self.match:
             return False
         self.match = index
-        if self.next <= index:
-            self.next = index + 1
+        self.next = max(self.next, index + 1)
         self.paused = False
         return True
 
     def maybe_decrease_to(self, rejected: int, hint: int) -> bool:
-        """Takes the refusal of an append behind ``rejected``; the logs may match at ``hint``. False if it is stale."""
+        """Probes again after a refused append behind ``rejected``; logs may match at ``hint``. False if it is stale."""
         if self.state is ProgressState.REPLICATE:
             if rejected <= self.match:
                 return False
-            self.next = self.match + 1
-            self.sent_commit = min(self.sent_commit, self.next - 1)
+            self.become_probe()
             return True
         # Probes go out one at a time, so a refusal of anything but the last one is old.
         if self.next - 1 != rejected:

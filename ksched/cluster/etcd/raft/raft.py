@@ -3,7 +3,7 @@ Understandable Consensus Algorithm").
 
 It does no I/O and has no clock: messages and ticks go in, messages and things to be made durable come out (collected
 by ``RawNode``). This module holds the state, the rules about terms and the changes of role; what a role does with a
-message is in ``follower``, ``candidate`` and ``leader``.
+message is in ``follower``, ``election`` and ``leader``.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from ksched.cluster.etcd.raft import election, follower, leader, read_requests
-from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
 from ksched.cluster.etcd.raft.errors import InvariantViolated
 from ksched.cluster.etcd.raft.log import RaftLog
 from ksched.cluster.etcd.raft.messages import (
@@ -23,8 +22,6 @@ from ksched.cluster.etcd.raft.messages import (
     MessageType,
     ReadState,
     Role,
-    Snapshot,
-    SoftState,
 )
 from ksched.cluster.etcd.raft.progress import ProgressTracker
 from ksched.cluster.etcd.raft.read_requests import ReadIndexQueue
@@ -116,9 +113,6 @@ class Raft:
         self.term = state.term
         self.vote = state.vote
 
-    def soft_state(self) -> SoftState:
-        return SoftState(self.lead, self.role)
-
     def hard_state(self) -> HardState:
         return HardState(self.term, self.vote, self.log.committed)
 
@@ -174,33 +168,29 @@ class Raft:
         self.pending_conf_index = 0
         self.reads = ReadIndexQueue()
 
-    def _set_role(self, role: Role) -> None:
-        self.role = role
-        self._step_role = _STEP_OF_ROLE[role]
-
     def become_follower(self, term: int, lead: int) -> None:
         self._reset(term)
         self.lead = lead
-        self._set_role(Role.FOLLOWER)
+        self.role = Role.FOLLOWER
 
     def become_pre_candidate(self) -> None:
         """Asks whether it would be elected; its term and vote stay as they are, so no other member's term rises."""
         self._must_not_be(Role.LEADER)
         self.tracker.votes = {}
         self.lead = NONE
-        self._set_role(Role.PRE_CANDIDATE)
+        self.role = Role.PRE_CANDIDATE
 
     def become_candidate(self) -> None:
         self._must_not_be(Role.LEADER)
         self._reset(self.term + 1)
         self.vote = self.id
-        self._set_role(Role.CANDIDATE)
+        self.role = Role.CANDIDATE
 
     def become_leader(self) -> None:
         self._must_not_be(Role.FOLLOWER)
         self._reset(self.term)
         self.lead = self.id
-        self._set_role(Role.LEADER)
+        self.role = Role.LEADER
         progress = self.tracker.progress[self.id]
         progress.become_replicate()
         progress.recent_active = True
@@ -228,7 +218,7 @@ class Raft:
         if m.type in election.RESPONSE_TO:
             election.handle_vote_request(self, m)
         else:
-            self._step_role(self, m)
+            _STEP_OF_ROLE[self.role](self, m)
 
     def _in_lease(self, m: Message) -> bool:
         """Whether to ignore a candidate because our leader was heard of lately (dissertation, section 4.2.3)."""
@@ -272,29 +262,3 @@ class Raft:
 
     def committed_in_current_term(self) -> bool:
         return self.log.matches(self.log.committed, self.term)
-
-    def written(self, term: int, index: int, log_term: int, snapshot: Snapshot | None) -> None:
-        """A write that began in ``term`` is durable: the log as far as the entry (index, log_term) if there is one,
-        and a snapshot. In a later term the entries may be about to be overwritten by another write, so they do not
-        count; a snapshot is committed state and does."""
-        if index and term == self.term:
-            self.log.unstable.stable_to(index, log_term)
-        if snapshot is not None:
-            self.log.unstable.snapshot_stable_to(snapshot.index)
-            self.log.applied_to(snapshot.index)
-
-    # Membership
-
-    def apply_conf_change(self, change: ConfChange) -> Configuration:
-        """Makes a committed change. Raises ``ConfChangeRefused`` if it cannot be made."""
-        configuration = self.tracker.configuration.changed(change.changes)
-        self.tracker.switch(configuration, self.log.last_index())
-        if self.role is Role.LEADER and self.id in configuration.voters:
-            if self.maybe_commit():
-                leader.broadcast_append(self)
-            else:
-                # New members are probed at once, not with the next heartbeat.
-                for member in self.tracker.progress:
-                    if member != self.id:
-                        leader.send_append(self, member, even_empty=False)
-        return configuration

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from ksched.cluster.etcd.raft import leader
@@ -20,6 +21,7 @@ from ksched.cluster.etcd.raft.messages import (
     Snapshot,
     SoftState,
 )
+from ksched.cluster.etcd.raft.progress import ProgressState
 from ksched.cluster.etcd.raft.raft import Raft, RaftConfig
 from ksched.cluster.etcd.raft.storage import MemoryStorage
 
@@ -53,10 +55,6 @@ class Ready:
     must_sync: bool
 
 
-# Arguments of Raft.written.
-_Written = tuple[int, int, int, Snapshot | None]
-
-
 class RawNode:
     """One member's consensus. Feed it messages, proposals and ticks; while ``has_ready()``, take a ``ready()``, do
     what it says (see ``Ready``) and call ``advance()``.
@@ -71,10 +69,8 @@ class RawNode:
         self._lead = self.raft.lead
         self._role = self.raft.role
         self._hard_state = self.raft.hard_state()
-        # What the member has to be told once it has done what the last Ready said.
-        self._steps_on_advance: list[Message] = []
-        self._written_on_advance: _Written | None = None
-        self._applied_on_advance: Sequence[Entry] = ()
+        # Tells the member that it has done what the last Ready said.
+        self._on_advance: Callable[[], None] | None = None
 
     def tick(self) -> None:
         self.raft.tick()
@@ -88,15 +84,17 @@ class RawNode:
         Silence is no promise: an entry exists when it comes out as committed, which it may never do. Of several conf
         changes under way a leader takes one, and commits an empty entry in place of each other.
         """
-        raft = self.raft
-        if raft.role is Role.LEADER:
-            leader.propose(raft, entries)
-        else:
-            raft.step(Message(MessageType.PROP, sender=raft.id, entries=entries))
+        self.raft.step(Message(MessageType.PROP, sender=self.raft.id, entries=entries))
 
     def apply_conf_change(self, change: ConfChange) -> Configuration:
-        """To be called when a conf change comes out as committed; gives the configuration it leads to."""
-        return self.raft.apply_conf_change(change)
+        """Makes a change that came out as committed, and gives the configuration; raises ``ConfChangeRefused``."""
+        raft = self.raft
+        configuration = raft.tracker.configuration.changed(change.changes)
+        raft.tracker.switch(configuration, raft.log.last_index())
+        if raft.role is Role.LEADER and raft.id in configuration.voters:
+            # New members are probed at once, not with the next heartbeat.
+            leader.broadcast_append(raft, even_empty=raft.maybe_commit())
+        return configuration
 
     def read_index(self, context: Any) -> None:
         """Asks from which index on a read is linearizable; the answer comes as a ``ReadState`` with ``context``, or
@@ -104,15 +102,20 @@ class RawNode:
         self.raft.step(Message(MessageType.READ_INDEX, context=context))
 
     def report_unreachable(self, member: int) -> None:
-        """The last message to ``member`` was not delivered."""
-        if self.raft.role is Role.LEADER:
-            leader.report_unreachable(self.raft, member)
+        """The last message to ``member`` was not delivered: what was streamed to it is probably lost."""
+        progress = self.raft.tracker.progress.get(member)
+        if self.raft.role is Role.LEADER and progress is not None and progress.state is ProgressState.REPLICATE:
+            progress.become_probe()
 
     def report_snapshot(self, member: int, *, arrived: bool) -> None:
         """Whether the snapshot sent to ``member`` arrived. A leader that is not told sends it nothing more until
         the member answers."""
-        if self.raft.role is Role.LEADER:
-            leader.report_snapshot(self.raft, member, arrived=arrived)
+        progress = self.raft.tracker.progress.get(member)
+        if self.raft.role is Role.LEADER and progress is not None and progress.state is ProgressState.SNAPSHOT:
+            if not arrived:
+                progress.pending_snapshot = 0
+            progress.become_probe()
+            progress.paused = True  # either way appends wait for a sign of life
 
     def step(self, m: Message) -> None:
         """Takes a message from another member. The message is not changed.
@@ -142,12 +145,11 @@ class RawNode:
 
     def ready(self) -> Ready:
         """The outstanding work. It must be done, and ``advance()`` called, before the next ``ready()``."""
-        if self._written_on_advance is not None or self._steps_on_advance or self._applied_on_advance:
+        if self._on_advance is not None:
             raise InvariantViolated("two accepted Ready structs without call to Advance")
         raft = self.raft
         unstable = raft.log.unstable
         entries = unstable.next_entries()
-        committed = raft.log.next_committed(raft.config.max_size_per_message)
         old = self._hard_state
         ready = Ready(
             soft_state=self._take_soft_state(),
@@ -155,14 +157,16 @@ class RawNode:
             read_states=raft.read_states,
             entries=entries,
             snapshot=unstable.snapshot,
-            committed_entries=committed,
+            committed_entries=raft.log.next_committed(raft.config.max_size_per_message),
             messages=raft.messages,
             messages_after_sync=[m for m in raft.messages_after_sync if m.to != raft.id],
             must_sync=bool(entries) or raft.term != old.term or raft.vote != old.vote,
         )
-        self._steps_on_advance = [m for m in raft.messages_after_sync if m.to == raft.id]
-        self._written_on_advance = self._written(ready)
-        self._applied_on_advance = committed
+        own = [m for m in raft.messages_after_sync if m.to == raft.id]
+        # The end of the log is named whenever something there is not known to be durable, not only when ``ready`` has
+        # entries: an earlier such report may have been ignored because of a change of term.
+        last = raft.log.last_entry() if unstable.entries else None
+        self._on_advance = partial(self._done, ready, own, raft.term, last)
         raft.read_states = []
         raft.messages = []
         raft.messages_after_sync = []
@@ -171,15 +175,25 @@ class RawNode:
 
     def advance(self) -> None:
         """The work of the last ``Ready`` is done."""
-        steps, self._steps_on_advance = self._steps_on_advance, []
-        for m in steps:
-            self.raft.step(m)
-        written, self._written_on_advance = self._written_on_advance, None
-        if written is not None:
-            self.raft.written(*written)
-        applied, self._applied_on_advance = self._applied_on_advance, ()
-        if applied:
-            self.raft.log.applied_to(applied[-1].index)
+        done, self._on_advance = self._on_advance, None
+        if done is not None:
+            done()
+
+    def _done(self, ready: Ready, own: Sequence[Message], term: int, last: tuple[int, int] | None) -> None:
+        """A write that began in ``term`` is durable, as far as the entry ``last``; ``own`` are promises to oneself."""
+        raft, log = self.raft, self.raft.log
+        for m in own:
+            raft.step(m)
+        # In a later term the entries may be about to be overwritten by another write, so they do not count; a
+        # snapshot is committed state and does.
+        if last is not None and term == raft.term:
+            log.unstable.stable_to(*last)
+        if ready.snapshot is not None:
+            if log.unstable.snapshot is ready.snapshot:
+                log.unstable.snapshot = None
+            log.applied_to(ready.snapshot.index)
+        if ready.committed_entries:
+            log.applied_to(ready.committed_entries[-1].index)
 
     def _hard_state_changed(self) -> bool:
         raft, old = self.raft, self._hard_state
@@ -196,16 +210,4 @@ class RawNode:
         if raft.lead == self._lead and raft.role is self._role:
             return None
         self._lead, self._role = raft.lead, raft.role
-        return raft.soft_state()
-
-    def _written(self, ready: Ready) -> _Written | None:
-        """What the member is told (by ``Raft.written``) when the writes of ``ready`` are durable.
-
-        It names the end of the log whenever something there is not known to be durable, not only when ``ready`` has
-        entries: an earlier such report may have been ignored because of a change of term.
-        """
-        raft = self.raft
-        if not raft.log.unstable.entries and ready.snapshot is None:
-            return None
-        index, log_term = raft.log.last_entry() if raft.log.unstable.entries else (0, 0)
-        return raft.term, index, log_term, ready.snapshot
+        return SoftState(raft.lead, raft.role)

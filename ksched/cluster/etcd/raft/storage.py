@@ -79,9 +79,7 @@ class MemoryStorage:
             if not entries:
                 return
             position = 0
-        if position < len(self._entries):
-            del self._entries[position:]
-        self._entries.extend(entries)
+        self._entries[position:] = entries
 
     def compact(self, index: int) -> None:
         """Drops everything up to and with ``index``."""
