@@ -15,9 +15,9 @@ from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.apiserver.registry import RESOURCES
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.etcd.errors import EtcdError
-from ksched.cluster.etcd.member import Member, Proposal
+from ksched.cluster.etcd.member import Member, Observer, Proposal
 from ksched.cluster.etcd.ops import WatchBatch, prefix_end
-from ksched.cluster.etcd.raft import Entry, Snapshot, SoftState
+from ksched.cluster.etcd.raft import Entry
 from ksched.cluster.kubelet.runtime.cri import RUNNING, RuntimeContainer
 from ksched.cluster.kubelet.runtime.runc import Runc
 from ksched.objects.core.pod import Pod
@@ -60,7 +60,7 @@ class Ran:
         return self.first <= other.last and other.first <= self.last
 
 
-class Record:
+class Record(Observer):
     """An observer of etcd's members that applies committed entries to its own store, once and in order."""
 
     def __init__(self, cluster: Cluster, spy: ComponentSpy) -> None:
@@ -90,10 +90,6 @@ class Record:
             except EtcdError:
                 return
             self.sample()
-
-    def restored(self, member: Member, snapshot: Snapshot) -> None: ...
-
-    def role_changed(self, member: Member, state: SoftState) -> None: ...
 
     def _note(self, batch: WatchBatch) -> None:
         now = self.cluster.kernel.now

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.cluster.etcd.member import Member
-from ksched.cluster.etcd.raft import Entry, Role, Snapshot, SoftState
+from ksched.cluster.etcd.member import Member, Observer
+from ksched.cluster.etcd.raft import Role, SoftState
 from ksched.cluster.etcd.server import Etcd
 from ksched.sim.delays import Uniform
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
@@ -14,7 +14,7 @@ from ksched.sim.network import LinkQuality
 _MOST_MEMBERS = 7
 
 
-class FaultInjector:
+class FaultInjector(Observer):
     """Injects member and link faults at random intervals until :meth:`end`.
 
     It also observes roles, to crash members during elections, when bugs are most likely to show.
@@ -48,10 +48,6 @@ class FaultInjector:
             self._kernel.call_later(self._within(20 * MILLISECOND), self._crash_and_restart, member.id)
         elif self._rng.random() < 0.2:
             self._kernel.call_later(self._within(4 * MILLISECOND), self._crash_briefly)
-
-    def applied(self, member: Member, entry: Entry) -> None: ...
-
-    def restored(self, member: Member, snapshot: Snapshot) -> None: ...
 
     def _schedule_next(self) -> None:
         self._kernel.call_later(int(self._rng.exponential(self._mean_pause)), self._inject)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from ksched.cluster.etcd.member import Member, Proposal
+from ksched.cluster.etcd.member import Member, Observer, Proposal
 from ksched.cluster.etcd.ops import FROM_KEY, LeaseGrant, LeaseRevoke, Range
 from ksched.cluster.etcd.raft import Entry, Role, Snapshot, SoftState
 from ksched.cluster.etcd.store import Store
@@ -24,7 +24,7 @@ class _Applied(NamedTuple):
     revision: int
 
 
-class Invariants:
+class Invariants(Observer):
     """An observer of the members (``etcd.group.observers``); raises Violation as soon as an invariant fails."""
 
     def __init__(self, kernel: Kernel) -> None:

@@ -94,8 +94,6 @@ def _is_deleted(key: bytes, deletes: list[DeleteRange]) -> bool:
 
 
 def _check_writes(branch: Sequence[Operation]) -> tuple[set[bytes], list[DeleteRange]]:
-    if len(branch) == 1 and type(branch[0]) is Put:  # nearly every txn: nothing to collide with
-        return {branch[0].key}, []
     puts: set[bytes] = set()
     deletes = [op for op in branch if type(op) is DeleteRange]
     for op in branch:

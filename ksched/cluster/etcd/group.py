@@ -1,21 +1,15 @@
-"""The members of one etcd cluster, the network between them, and their faults."""
+"""The members of one etcd cluster, the network between them, and their clocks."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from itertools import count
-from typing import Any
 
-from ksched.cluster.etcd import errors
 from ksched.cluster.etcd.clock import RaftClock
 from ksched.cluster.etcd.config import EtcdConfig
-from ksched.cluster.etcd.errors import EtcdError
-from ksched.cluster.etcd.member import ClusterContext, Member, Observer, Then, endpoint
+from ksched.cluster.etcd.member import ClusterContext, Member, Observer
 from ksched.cluster.etcd.raft import (
-    ConfChange,
-    ConfChangeSingle,
-    ConfChangeType,
     Configuration,
     HardState,
     Message,
@@ -24,9 +18,8 @@ from ksched.cluster.etcd.raft import (
 from ksched.cluster.etcd.store import Store
 from ksched.cluster.priorities import DELIVERY
 from ksched.errors import InputError
-from ksched.sim.delays import Delay
 from ksched.sim.kernel import Kernel
-from ksched.sim.network import LinkQuality, Network
+from ksched.sim.network import Network
 from ksched.sim.streams import Streams
 
 
@@ -35,7 +28,7 @@ class Group:
 
     ``applied`` is how many entries the log would have had if it had been written from ``since`` (ns) on: one of the
     first leader, and one per request. ``state_changed(member)`` is called when a member sees another leader, role or
-    membership.
+    membership. The ``clock`` must be woken before anything is done to a member or a link.
     """
 
     def __init__(
@@ -66,7 +59,7 @@ class Group:
         )
         for member in ids:
             self.members[member] = Member(self._around, member)
-        self._clock = RaftClock(kernel, streams, self.network, config, self.members)
+        self.clock = RaftClock(kernel, streams, self.network, config, self.members)
         leader = int(streams.generator("etcd/first-leader").integers(config.members)) + 1
         self._begin(store, applied, since, leader)
 
@@ -90,7 +83,7 @@ class Group:
             while messages:
                 message = messages.popleft()
                 self.members[message.to].node.step(message)
-        self._clock.begin(leader, since)
+        self.clock.begin(leader, since)
 
     # -- members ----------------------------------------------------------------------------------------------
 
@@ -107,97 +100,20 @@ class Group:
         return self.members[member]
 
     def _changed(self, member: Member) -> None:
-        self._clock.wake()
+        self.clock.wake()
         if not member.up:
-            self._clock.stop(member.id)
+            self.clock.stop(member.id)
         self._state_changed(member)
 
-    # -- faults -----------------------------------------------------------------------------------------------
-
-    def crash(self, member: int, *, power_loss: bool = True) -> None:
-        """A member dies, and with ``power_loss`` loses what its disk had not synced."""
-        self._clock.wake()
-        self._clock.stop(member)
-        self.member(member).crash(power_loss=power_loss)
-
-    def restart(self, member: int) -> None:
-        """A member that is down starts again from its disk."""
-        starting = self.member(member)
-        if not starting.up:
-            self._clock.wake()
-            starting.start()
-            self._clock.start(member)
-
-    def pause(self, member: int) -> None:
-        self._clock.wake()
-        self.member(member).pause()
-
-    def resume(self, member: int) -> None:
-        self.member(member).resume()
-
-    def slow_disk(self, member: int, sync: Delay | None) -> None:
-        """Have the syncs of one member's disk take so long; None: as configured."""
-        self._clock.wake()
-        self.member(member).disk.set_sync(sync)
-
-    def reconnect(self, member: int) -> None:
-        """Open the links between one member and all others."""
-        self._clock.wake()
-        for other in self.members:
-            if other != member:
-                self.network.open(endpoint(member), endpoint(other))
-                self.network.open(endpoint(other), endpoint(member))
-
-    def partition(self, *groups: Sequence[int]) -> None:
-        """Cut every link between the groups."""
-        self._clock.wake()
-        self.network.partition(*[[endpoint(self.member(member).id) for member in group] for group in groups])
-
-    def isolate(self, member: int) -> None:
-        """Cut one member off from all others."""
-        self.partition([member], [other for other in self.members if other != member])
-
-    def cut(self, source: int, target: int) -> None:
-        """Cut one direction of a link."""
-        self._clock.wake()
-        self.network.cut(endpoint(self.member(source).id), endpoint(self.member(target).id))
-
-    def disturb(self, quality: LinkQuality) -> None:
-        """Make every link between members of this quality."""
-        self._clock.wake()
-        for source in self.members:
-            for target in self.members:
-                if source != target:
-                    self.network.set_quality(endpoint(source), endpoint(target), quality)
-
-    def heal(self) -> None:
-        """Make the network whole again; members that are down or stand still stay so."""
-        self._clock.wake()
-        self.network.heal()
-
-    # -- membership -------------------------------------------------------------------------------------------
-
-    def add_member(self, through: Member, then: Then) -> int:
-        """Start a new member and ask ``through`` to have it join; its id."""
-        self._clock.wake()
+    def add(self) -> Member:
+        """A new member, with an empty disk, that is not started."""
         new = max(self.members) + 1
-
-        def joined(response: Any, error: EtcdError | None) -> None:
-            if error is None and not self.members[new].up:
-                self.members[new].start()
-                self._clock.start(new)
-            then(response, error)
-
         self.members[new] = Member(self._around, new)
-        change = ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, new),))
-        through.change_membership(change, joined)
-        return new
+        return self.members[new]
 
-    def remove_member(self, member: int, through: Member, then: Then) -> None:
-        """Ask ``through`` to have a member removed, which stops when it learns of it."""
-        self._clock.wake()
-        if member not in self.members:
-            then(None, errors.member_not_found())
-            return
-        change = ConfChange((ConfChangeSingle(ConfChangeType.REMOVE_NODE, member),))
-        through.change_membership(change, then)
+    def start(self, member: Member) -> None:
+        """A member that is down starts from its disk."""
+        if not member.up:
+            self.clock.wake()
+            member.start()
+            self.clock.start(member.id)

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from ksched.cluster.etcd.ops import LeaseGrant, LeaseRevoke, Request
+from ksched.cluster.etcd.store import Lease
 from ksched.cluster.priorities import DELIVERY
 from ksched.sim.kernel import SECOND, Kernel, Timer
 
@@ -16,10 +18,10 @@ RETRY = 3 * SECOND
 
 
 class Lessor:
-    """Calls ``revoke(lease_id)`` when a lease has expired, until :meth:`forget` is called for it."""
+    """Calls ``revoke(lease_id)`` when a lease has expired, until its revocation is :meth:`applied`."""
 
     def __init__(self, kernel: Kernel, check: int, revoke: Callable[[int], object]) -> None:
-        self.revoke = revoke
+        self._revoke = revoke
         self._kernel = kernel
         self._check = check
         self._deadlines: dict[int, int] = {}
@@ -31,14 +33,19 @@ class Lessor:
         self._deadlines[lease_id] = deadline
         self._look(lease_id, deadline)
 
-    def expired(self, lease_id: int) -> bool:
-        """True for a lease whose time is up, though it may not be revoked yet, and for one not known here."""
-        return self._deadlines.get(lease_id, -1) <= self._kernel.now
+    def renew(self, lease: Lease | None) -> int:
+        """Give a lease its full time again; its ttl in seconds, 0 when it is unknown or its time is up."""
+        if lease is None or self._deadlines.get(lease.id, -1) <= self._kernel.now:
+            return 0
+        self.start(lease.id, lease.ttl)
+        return lease.ttl
 
-    def forget(self, lease_id: int) -> None:
-        """The lease is revoked."""
-        if self._deadlines.pop(lease_id, None) is not None:
-            self._timers.pop(lease_id).cancel()
+    def applied(self, op: Request) -> None:
+        """Follow a request that the store has accepted."""
+        if type(op) is LeaseGrant:
+            self.start(op.id, op.ttl)
+        elif type(op) is LeaseRevoke and self._deadlines.pop(op.id, None) is not None:
+            self._timers.pop(op.id).cancel()
 
     def remaining(self, lease_id: int) -> int:
         """Whole seconds left; -1 when there is no such lease here."""
@@ -75,4 +82,4 @@ class Lessor:
 
     def _found(self, lease_id: int) -> None:
         self._look(lease_id, self._kernel.now + RETRY)
-        self.revoke(lease_id)
+        self._revoke(lease_id)

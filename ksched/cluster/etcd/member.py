@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from ksched.cluster.etcd import errors
 from ksched.cluster.etcd.config import EtcdConfig
 from ksched.cluster.etcd.errors import EtcdError
 from ksched.cluster.etcd.leases import Lessor
-from ksched.cluster.etcd.ops import LeaseGrant, LeaseRevoke, Range, Request, encoded_size
+from ksched.cluster.etcd.ops import LeaseRevoke, Range, Request, encoded_size
 from ksched.cluster.etcd.raft import (
     ConfChange,
     Configuration,
@@ -62,8 +62,8 @@ class Proposal(NamedTuple):
     op: Request
 
 
-class Observer(Protocol):
-    """Callbacks for tests and invariant checks."""
+class Observer:
+    """Callbacks for watches and invariant checks; they do nothing unless overridden."""
 
     def applied(self, member: Member, entry: Entry) -> None: ...
 
@@ -159,7 +159,13 @@ class Member:
         self._hard_state = recovered.hard_state
         self.store = snapshot.data.fork() if snapshot.data is not None else Store()
         self.applied = self._snapshot_index = snapshot.index
-        self.node = RawNode(self._raft_config(snapshot.index), self._storage, self._randrange)
+        config = RaftConfig(
+            id=self.id,
+            election_tick=self._config.election_ticks,
+            applied=snapshot.index,
+            max_size_per_message=self._config.max_append_bytes,
+        )
+        self.node = RawNode(config, self._storage, lambda n: int(self._chance.integers(n)))
         self.up = True
         self._held = None
         self._busy = self._scheduled = False
@@ -233,17 +239,6 @@ class Member:
         self.disk.settle()
         return messages
 
-    def _raft_config(self, applied: int) -> RaftConfig:
-        return RaftConfig(
-            id=self.id,
-            election_tick=self._config.election_ticks,
-            applied=applied,
-            max_size_per_message=self._config.max_append_bytes,
-        )
-
-    def _randrange(self, n: int) -> int:
-        return int(self._chance.integers(n))
-
     def _hold(self, fn: Callable[..., object], *args: Any) -> bool:
         """Keep a call until :meth:`resume` if the member is paused."""
         if self._held is None:
@@ -276,14 +271,6 @@ class Member:
         """Serve ``op`` from what this member has (serializable)."""
         if not self._hold(self.read_local, op, then):
             self._answer(then, op)
-
-    def renew(self, lease_id: int) -> int:
-        """Renew a lease, on the leader; its ttl in seconds, 0 when it is unknown or expired."""
-        lease = self.store.leases.get(lease_id)
-        if lease is None or self.lessor.expired(lease_id):
-            return 0
-        self.lessor.start(lease_id, lease.ttl)
-        return lease.ttl
 
     def _propose(self, entry: Entry) -> None:
         self._proposals.append(entry)
@@ -405,8 +392,7 @@ class Member:
         if ready.hard_state is not None:
             self._hard_state = ready.hard_state
             self._storage.set_hard_state(ready.hard_state)
-        if ready.entries:
-            self._storage.append(ready.entries)
+        self._storage.append(ready.entries)
         self.wal.save(ready.hard_state, ready.entries)
 
     def _carry_out(self, ready: Ready) -> None:
@@ -510,14 +496,8 @@ class Member:
             refused = error
         else:
             if self.node.raft.role is Role.LEADER:
-                self._time_lease(op)
+                self.lessor.applied(op)
         self._resolve(number, response, refused)
-
-    def _time_lease(self, op: Request) -> None:
-        if isinstance(op, LeaseGrant):
-            self.lessor.start(op.id, op.ttl)
-        elif isinstance(op, LeaseRevoke):
-            self.lessor.forget(op.id)
 
     def _apply_change(self, change: ConfChange) -> None:
         configuration = self.node.apply_conf_change(change)

@@ -8,6 +8,7 @@ a :class:`Group` of members that run Raft; what clients see is the same. All del
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import permutations
 from typing import Any, NamedTuple
 
 from ksched.cluster.etcd import errors
@@ -15,9 +16,9 @@ from ksched.cluster.etcd.config import EtcdConfig
 from ksched.cluster.etcd.errors import EtcdError
 from ksched.cluster.etcd.group import Group
 from ksched.cluster.etcd.leases import Lessor
-from ksched.cluster.etcd.member import Member, Then
+from ksched.cluster.etcd.member import Member, Observer, Then, endpoint
 from ksched.cluster.etcd.ops import LeaseGrant, LeaseResponse, LeaseRevoke, Range, Request, Response, encoded_size
-from ksched.cluster.etcd.raft import Entry, Snapshot, SoftState
+from ksched.cluster.etcd.raft import ConfChange, ConfChangeSingle, ConfChangeType, Snapshot
 from ksched.cluster.etcd.store import VERBS, Store
 from ksched.cluster.etcd.watch_handle import WatchHandle
 from ksched.cluster.etcd.watches import Sink
@@ -162,8 +163,10 @@ class Etcd:
 
     def lease_remaining(self, lease_id: int) -> int:
         """Whole seconds a lease has left; -1 when there is no such lease, or no leader."""
-        lessor = self._lessor_now()
-        return -1 if lessor is None else lessor.remaining(lease_id)
+        if self._group is None:
+            return self._lessor.remaining(lease_id)
+        leader = self._group.leader()
+        return -1 if leader is None else leader.lessor.remaining(lease_id)
 
     # -- carrying out -----------------------------------------------------------------------------------------
 
@@ -181,7 +184,7 @@ class Etcd:
         if kind is not Range:
             self._applied += 1
             if error is None and (kind is LeaseGrant or kind is LeaseRevoke):
-                self._time_lease(op)
+                self._lessor.applied(op)
         if self._instant:
             then(response, error)
         else:
@@ -208,34 +211,19 @@ class Etcd:
         else:
             server.read(op, reply)
 
-    def _time_lease(self, op: Any) -> None:
-        if type(op) is LeaseGrant:
-            self._lessor.start(op.id, op.ttl)
-        else:
-            self._lessor.forget(op.id)
-
     def _revoke_expired(self, lease_id: int) -> None:
         self._apply(LeaseRevoke(lease_id), lambda response, error: None)
 
     def _renew(self, lease_id: int, then: Then) -> None:
         if self._group is None:
-            lease = self._store.leases.get(lease_id)
-            ttl = 0 if lease is None or self._lessor.expired(lease_id) else lease.ttl
-            if ttl:
-                self._lessor.start(lease_id, ttl)
+            ttl = self._lessor.renew(self._store.leases.get(lease_id))
         else:
             leader = self._leader_of_client()
             if leader is None:
                 self._requests.send(then, None, errors.no_leader())
                 return
-            ttl = leader.renew(lease_id)
+            ttl = leader.lessor.renew(leader.store.leases.get(lease_id))
         self._requests.send(then, LeaseResponse(self.store.revision, lease_id, ttl), None)
-
-    def _lessor_now(self) -> Lessor | None:
-        if self._group is None:
-            return self._lessor
-        leader = self._group.leader()
-        return None if leader is None else leader.lessor
 
     # -- members ----------------------------------------------------------------------------------------------
 
@@ -347,21 +335,31 @@ class Etcd:
 
     # -- faults -----------------------------------------------------------------------------------------------
 
+    def _awake(self) -> Group:
+        """The group with its ticks running, as it must be before a fault or a change of membership."""
+        group = self._become_group()
+        group.clock.wake()
+        return group
+
+    def _address(self, member: int) -> str:
+        return endpoint(self.group.member(member).id)
+
     def crash(self, member: int, *, power_loss: bool = True) -> None:
         """A member dies; with ``power_loss`` its disk loses what was not synced, in whole or in part."""
-        group = self._become_group()
-        group.crash(member, power_loss=power_loss)
+        group = self._awake()
+        group.clock.stop(member)
+        group.member(member).crash(power_loss=power_loss)
         self._reconnect(group.members[member])
 
     def restart(self, member: int) -> None:
         """Start a member that is down again from its disk."""
         self._given_up.discard(member)
-        self._become_group().restart(member)
+        self.group.start(self.group.member(member))
         self._requests.send(self._connect_waiting)
 
     def pause(self, member: int) -> None:
         """Stop a member's process, as SIGSTOP does, until it is resumed: no answers, no ticks."""
-        self._become_group().pause(member)
+        self._awake().member(member).pause()
         now = self._paused_at[member] = self._kernel.now
         self._kernel.call_background(now + _KEEPALIVE, self._give_up, member, now)
 
@@ -369,7 +367,7 @@ class Etcd:
         """Let a member go on after a pause."""
         self._paused_at.pop(member, None)
         self._given_up.discard(member)
-        self._become_group().resume(member)
+        self.group.member(member).resume()
         self._requests.send(self._connect_waiting)
 
     def _give_up(self, member: int, since: int) -> None:
@@ -383,31 +381,36 @@ class Etcd:
 
     def partition(self, *groups: Sequence[int]) -> None:
         """Cut all links between members of different groups."""
-        self._become_group().partition(*groups)
+        self._awake().network.partition(*[list(map(self._address, group)) for group in groups])
 
     def isolate(self, member: int) -> None:
         """Cut a member off from all others; its clients still reach it."""
-        self._become_group().isolate(member)
+        self.partition([member], [other for other in self.group.members if other != member])
 
     def reconnect(self, member: int) -> None:
         """Open the links between a member and all others again."""
-        self._become_group().reconnect(member)
+        group = self._awake()
+        for link in permutations(group.members, 2):
+            if member in link:
+                group.network.open(*map(endpoint, link))
 
     def slow_disk(self, member: int, sync: Delay | None) -> None:
         """Have each sync of a member's disk take so long from now on; None: as configured."""
-        self._become_group().slow_disk(member, sync)
+        self._awake().member(member).disk.set_sync(sync)
 
     def cut(self, source: int, target: int) -> None:
         """Cut the link from one member to another, and leave the way back open."""
-        self._become_group().cut(source, target)
+        self._awake().network.cut(self._address(source), self._address(target))
 
     def disturb(self, quality: LinkQuality) -> None:
         """Let all links between members be of this quality."""
-        self._become_group().disturb(quality)
+        group = self._awake()
+        for source, target in permutations(group.members, 2):
+            group.network.set_quality(endpoint(source), endpoint(target), quality)
 
     def heal(self) -> None:
         """Open all links and make them of the configured quality; members that are down stay down."""
-        self._become_group().heal()
+        self._awake().network.heal()
 
     # -- membership -------------------------------------------------------------------------------------------
 
@@ -421,16 +424,26 @@ class Etcd:
         if server is None:
             then(None, errors.server_stopped())
             return 0
-        return group.add_member(server, then)
+        new = self._awake().add()
+
+        def joined(response: Any, error: EtcdError | None) -> None:
+            if error is None:
+                group.start(new)
+            then(response, error)
+
+        server.change_membership(ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, new.id),)), joined)
+        return new.id
 
     def remove_member(self, member: int, then: Then) -> None:
         """Have a member removed; it stops when it learns of it."""
-        group = self._become_group()
+        self._become_group()
         server = self._reachable(None)
         if server is None:
             then(None, errors.server_stopped())
+        elif member not in self._awake().members:
+            then(None, errors.member_not_found())
         else:
-            group.remove_member(member, server, then)
+            server.change_membership(ConfChange((ConfChangeSingle(ConfChangeType.REMOVE_NODE, member),)), then)
 
     def status(self, member: int) -> MemberStatus:
         """What a member says of itself."""
@@ -445,19 +458,15 @@ class Etcd:
 
     @property
     def group(self) -> Group:
-        """The members themselves, for tests."""
+        """The members themselves."""
         return self._become_group()
 
 
-class _Watches:
+class _Watches(Observer):
     """Moves watches to the new store of a member that has restored a snapshot."""
 
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd
 
-    def applied(self, member: Member, entry: Entry) -> None: ...
-
     def restored(self, member: Member, snapshot: Snapshot) -> None:
         self._etcd._restored(member)
-
-    def role_changed(self, member: Member, state: SoftState) -> None: ...

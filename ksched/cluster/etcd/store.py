@@ -14,7 +14,8 @@ from __future__ import annotations
 import builtins
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterator
-from typing import Any
+from operator import attrgetter, eq, gt, lt, ne
+from typing import Any, NamedTuple
 
 from ksched.cluster.etcd import errors
 from ksched.cluster.etcd.errors import check_put, check_txn
@@ -52,23 +53,21 @@ from ksched.cluster.etcd.watches import Sink, Watch, WatchIndex
 MAX_LEASE_TTL = 9_000_000_000
 # New keys are inserted one by one into the sorted index up to this many; beyond it sorting again is cheaper.
 _INSERT_ONE_BY_ONE = 64
+_RELATIONS: dict[CompareResult, Callable[[Any, Any], bool]] = {
+    CompareResult.EQUAL: eq,
+    CompareResult.NOT_EQUAL: ne,
+    CompareResult.GREATER: gt,
+    CompareResult.LESS: lt,
+}
+_mod_revision = attrgetter("mod_revision")
 
 
-class Lease:
+class Lease(NamedTuple):
     """A lease and the keys that go when it goes; the Lessor decides when it expires."""
 
-    __slots__ = ("id", "keys", "ttl")
-
-    def __init__(self, lease_id: int, ttl: int) -> None:
-        self.id = lease_id
-        self.ttl = ttl
-        self.keys: dict[bytes, None] = {}
-
-    def copy(self) -> Lease:
-        """The same lease, to be changed apart from this one."""
-        other = Lease(self.id, self.ttl)
-        other.keys = dict(self.keys)
-        return other
+    id: int
+    ttl: int
+    keys: set[bytes]
 
 
 class Store:
@@ -96,7 +95,7 @@ class Store:
         other.revision = self.revision
         other.compact_revision = self.compact_revision
         other.size_in_use = self.size_in_use
-        other.leases = {lease.id: lease.copy() for lease in self.leases.values()}
+        other.leases = {lease.id: lease._replace(keys=lease.keys.copy()) for lease in self.leases.values()}
         other._history = {key: history.copy() for key, history in self._history.items()}
         other._sorted = self._sorted.copy()
         other._unsorted = self._unsorted.copy()
@@ -115,9 +114,9 @@ class Store:
         check_put(op)
         self._check_lease(op)
         self._check_has_previous(op)
-        prev = self._put_op(op)
+        response = self._put_op(op)
         self._commit()
-        return PutResponse(self.revision, prev if op.prev_kv else None)
+        return response
 
     def range(self, op: Range) -> RangeResponse:
         if not op.key:
@@ -128,9 +127,9 @@ class Store:
     def delete_range(self, op: DeleteRange) -> DeleteRangeResponse:
         if not op.key:
             raise errors.empty_key()
-        gone = self._delete_range(op)
+        response = self._delete_range(op)
         self._commit()
-        return DeleteRangeResponse(self.revision, len(gone), gone if op.prev_kv else [])
+        return response
 
     def txn(self, op: Txn) -> TxnResponse:
         check_txn(op)
@@ -138,7 +137,7 @@ class Store:
         # before anything is written.
         plan = self._plan(op)
         self._check_plan(plan)
-        responses = self._execute(plan)
+        responses = tuple(map(self._execute, plan[1]))
         self._commit()
         return TxnResponse(self.revision, plan[0], responses)
 
@@ -192,7 +191,7 @@ class Store:
             raise errors.lease_ttl_too_large()
         if op.id in self.leases:
             raise errors.lease_exists()
-        self.leases[op.id] = Lease(op.id, op.ttl)
+        self.leases[op.id] = Lease(op.id, op.ttl, set())
         return LeaseResponse(self.revision, op.id, op.ttl)
 
     def lease_revoke(self, op: LeaseRevoke) -> LeaseResponse:
@@ -245,7 +244,7 @@ class Store:
         history = self._history.get(key)
         return history[-1] if history is not None and history[-1].version else None
 
-    def _put_op(self, op: Put) -> KeyValue | None:
+    def _put_op(self, op: Put) -> PutResponse:
         prev = self._live(op.key)
         value, size, lease = op.value, op.size, op.lease
         if prev is not None and op.ignore_value:
@@ -253,7 +252,7 @@ class Store:
         if prev is not None and op.ignore_lease:
             lease = prev.lease
         self._changes.append(self._put(op.key, value, lease, size, prev, self._history.get(op.key)))
-        return prev
+        return PutResponse(self.revision + 1, prev if op.prev_kv else None)
 
     def _put(
         self, key: bytes, value: Any, lease: int, size: int, prev: KeyValue | None, history: list[KeyValue] | None
@@ -271,11 +270,11 @@ class Store:
         else:
             create, version = prev.create_revision, prev.version + 1
             if prev.lease and prev.lease != lease:
-                self.leases[prev.lease].keys.pop(key, None)
+                self.leases[prev.lease].keys.discard(key)
         if size < 0:
             size = 0 if value is None else len(value)
         if lease:
-            self.leases[lease].keys[key] = None
+            self.leases[lease].keys.add(key)
         if hasattr(value, "at_revision"):
             value = value.at_revision(revision)
         kv = KeyValue(key, value, create, revision, version, lease, size)
@@ -283,13 +282,9 @@ class Store:
         self.size_in_use += size
         return kv
 
-    def _delete_range(self, op: DeleteRange) -> list[KeyValue]:
-        gone = []
-        for key in self._keys(op.key, op.range_end):
-            prev = self._delete(key)
-            if prev is not None:
-                gone.append(prev)
-        return gone
+    def _delete_range(self, op: DeleteRange) -> DeleteRangeResponse:
+        gone = [prev for key in self._keys(op.key, op.range_end) if (prev := self._delete(key)) is not None]
+        return DeleteRangeResponse(self._current_revision(), len(gone), gone if op.prev_kv else [])
 
     def _delete(self, key: bytes) -> KeyValue | None:
         history = self._history.get(key)
@@ -297,7 +292,7 @@ class Store:
             return None
         prev = history[-1]
         if prev.lease:
-            self.leases[prev.lease].keys.pop(key, None)
+            self.leases[prev.lease].keys.discard(key)
         tombstone = KeyValue(key, None, 0, self.revision + 1, 0, 0, 0)
         history.append(tombstone)
         self._changes.append(tombstone)
@@ -417,11 +412,7 @@ class Store:
 
     def _plan(self, txn: Txn) -> tuple[bool, list[Any]]:
         """(succeeded, its operations), with a nested txn replaced by its own such pair."""
-        succeeded = True
-        for compare in txn.compare:
-            if not self._holds(compare):
-                succeeded = False
-                break
+        succeeded = all(map(self._holds, txn.compare))
         branch = txn.success if succeeded else txn.failure
         return succeeded, [self._plan(op) if type(op) is Txn else op for op in branch]
 
@@ -436,37 +427,24 @@ class Store:
             if type(op) is Range:
                 self._check_revision(op.revision)
 
-    def _execute(self, plan: tuple[bool, list[Any]]) -> tuple[Response, ...]:
-        responses: list[Response] = []
-        for op in plan[1]:
-            if type(op) is Put:
-                prev = self._put_op(op)
-                responses.append(PutResponse(self.revision + 1, prev if op.prev_kv else None))
-            elif type(op) is Range:
-                responses.append(self._range(op))
-            elif type(op) is DeleteRange:
-                gone = self._delete_range(op)
-                revision = self._current_revision()
-                responses.append(DeleteRangeResponse(revision, len(gone), gone if op.prev_kv else []))
-            else:
-                # etcd leaves the header of a nested txn empty (server/etcdserver/apply.go, applyTxn).
-                responses.append(TxnResponse(0, op[0], self._execute(op)))
-        return tuple(responses)
+    def _execute(self, op: Any) -> Response:
+        """Execute one operation of a plan."""
+        if type(op) is Put:
+            return self._put_op(op)
+        if type(op) is Range:
+            return self._range(op)
+        if type(op) is DeleteRange:
+            return self._delete_range(op)
+        # etcd leaves the header of a nested txn empty (server/etcdserver/apply.go, applyTxn).
+        return TxnResponse(0, op[0], tuple(map(self._execute, op[1])))
 
     def _holds(self, compare: Compare) -> bool:
-        if compare.range_end is None:
-            history = self._history.get(compare.key)
-            if history is not None and history[-1].version:
-                return _compare(getattr(history[-1], compare.target.value), compare.result, compare.operand)
-            kvs = []
-        else:
-            kvs = self._at(compare.key, compare.range_end, self.revision)
+        kvs, relates = self._at(compare.key, compare.range_end, self.revision), _RELATIONS[compare.result]
         if not kvs:
             # A missing key compares as zeros, but its value compares as false with every operator; so does a
             # range without keys.
-            return compare.target is not CompareTarget.VALUE and _compare(0, compare.result, compare.operand)
-        field = compare.target.value
-        return all(_compare(getattr(kv, field), compare.result, compare.operand) for kv in kvs)
+            return compare.target is not CompareTarget.VALUE and relates(0, compare.operand)
+        return all(relates(getattr(kv, compare.target.value), compare.operand) for kv in kvs)
 
     # -- checks -----------------------------------------------------------------------------------------------
 
@@ -511,10 +489,6 @@ def _operations_of(plan: tuple[bool, list[Any]]) -> Iterator[Operation]:
             yield op
 
 
-def _mod_revision(kv: KeyValue) -> int:
-    return kv.mod_revision
-
-
 def _within(kv: KeyValue, op: Range) -> bool:
     mod, create = kv.mod_revision, kv.create_revision
     return (
@@ -523,13 +497,3 @@ def _within(kv: KeyValue, op: Range) -> bool:
         and (not op.min_create_revision or create >= op.min_create_revision)
         and (not op.max_create_revision or create <= op.max_create_revision)
     )
-
-
-def _compare(left: Any, result: CompareResult, right: Any) -> bool:
-    if result is CompareResult.EQUAL:
-        return bool(left == right)
-    if result is CompareResult.NOT_EQUAL:
-        return bool(left != right)
-    if result is CompareResult.GREATER:
-        return bool(left > right)
-    return bool(left < right)

@@ -37,8 +37,7 @@ class Wal:
 
     def save(self, hard_state: HardState | None, entries: Sequence[Entry]) -> None:
         """Append; safe once the disk has been synced."""
-        if entries:
-            self.disk.append(*entries)
+        self.disk.append(*entries)
         if hard_state is not None:
             self.disk.append(hard_state)
 
@@ -71,14 +70,8 @@ class Wal:
             elif isinstance(record, FromLeader):
                 snapshot, entries = record.snapshot, []
             else:
-                _put(entries, record)
+                # An entry takes the place of those with the same or a higher index.
+                entries[max(record.index - entries[0].index, 0) if entries else 0 :] = [record]
         # The snapshot says that its entry was committed, also where the last hard state that did is lost.
         commit = max(hard_state.commit, snapshot.index)
         return Recovered(HardState(hard_state.term, hard_state.vote, commit), snapshot, entries)
-
-
-def _put(entries: list[Entry], entry: Entry) -> None:
-    """Add an entry in place of those with the same or a higher index."""
-    if entries and entry.index <= entries[-1].index:
-        del entries[max(entry.index - entries[0].index, 0) :]
-    entries.append(entry)

@@ -53,9 +53,6 @@ class WatchIndex:
         self._pieces: list[tuple[Watch, ...]] = [()]
         self._stale = False
 
-    def __len__(self) -> int:
-        return len(self._watches)
-
     def add(self, watch: Watch) -> None:
         """Register a watch."""
         self._watches[watch.id] = watch
