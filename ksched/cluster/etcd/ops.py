@@ -240,10 +240,5 @@ def encoded_size(op: Request) -> int:
     if type(op) is PutIf or type(op) is Put:
         return len(op.key) + (op.size if op.size >= 0 else len(op.value or b""))
     if type(op) is Txn:
-        size = 0
-        for branch in (op.success, op.failure):
-            for inner in branch:
-                if not isinstance(inner, Range):
-                    size += encoded_size(inner)
-        return size
+        return sum(map(encoded_size, (*op.success, *op.failure)))
     return 0

@@ -15,12 +15,10 @@ from ksched.cluster.etcd.raft.configuration import NO_LIMIT, Configuration
 
 
 class Named(IntEnum):
-    """An enumeration whose text is etcd's, a prefix and the name in camel case: ``APP_RESP`` reads ``MsgAppResp``."""
-
-    prefix: str
+    """An enumeration whose text is etcd's, its ``prefix`` and the name in camel case: ``MsgAppResp``."""
 
     def __str__(self) -> str:
-        return self.prefix + self.name.title().replace("_", "")
+        return f"{self.prefix}{self.name.title().replace('_', '')}"  # type: ignore[attr-defined]
 
 
 # The id of no member.

@@ -8,44 +8,30 @@ last one, so one round of heartbeats confirms all reads before it.
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from ksched.cluster.etcd.raft.configuration import Configuration
 from ksched.cluster.etcd.raft.messages import NONE, Message, MessageType, ReadState
 
 if TYPE_CHECKING:
     from ksched.cluster.etcd.raft.raft import Raft
 
 
+@dataclass(slots=True)
 class ReadIndexQueue:
-    """The reads of one term of leadership that wait for a quorum."""
+    """The reads of one term of leadership that are ``waiting`` for a quorum, each with its commit index.
 
-    __slots__ = ("_acked", "_confirmed", "_waiting")
+    ``confirmed``: how many were confirmed before the first that waits. ``acked``: up to which one each member has
+    acknowledged.
+    """
 
-    def __init__(self) -> None:
-        self._waiting: deque[tuple[Message, int]] = deque()
-        # How many reads were confirmed before the first that waits.
-        self._confirmed = 0
-        # By member: up to which read it has acknowledged.
-        self._acked: dict[int, int] = {}
-
-    def add(self, request: Message, commit: int) -> None:
-        self._waiting.append((request, commit))
+    waiting: deque[tuple[Message, int]] = field(default_factory=deque)
+    confirmed: int = 0
+    acked: dict[int, int] = field(default_factory=dict)
 
     def last_read(self) -> int:
         """The number of the last read that waits; 0 if none does."""
-        return self._confirmed + len(self._waiting) if self._waiting else 0
-
-    def acknowledge(self, member: int, read: int) -> None:
-        if read > self._acked.get(member, 0):
-            self._acked[member] = read
-
-    def take_confirmed(self, configuration: Configuration) -> list[tuple[Message, int]]:
-        """The reads, with their commit index, that a quorum has now confirmed."""
-        confirmed = configuration.committed_index(self._acked)
-        taken = [self._waiting.popleft() for _ in range(confirmed - self._confirmed)]
-        self._confirmed = max(confirmed, self._confirmed)
-        return taken
+        return self.confirmed + len(self.waiting) if self.waiting else 0
 
 
 def broadcast_heartbeat(raft: Raft) -> None:
@@ -82,14 +68,16 @@ def release_postponed(raft: Raft) -> None:
 
 def acknowledge(raft: Raft, member: int, read: int) -> None:
     """``member`` has answered a heartbeat that was sent after the read of this number came."""
-    raft.reads.acknowledge(member, read)
-    for request, commit in raft.reads.take_confirmed(raft.tracker.configuration):
-        _answer(raft, request, commit)
+    reads = raft.reads
+    reads.acked[member] = max(read, reads.acked.get(member, 0))
+    for _ in range(raft.tracker.configuration.committed_index(reads.acked) - reads.confirmed):
+        reads.confirmed += 1
+        _answer(raft, *reads.waiting.popleft())
 
 
 def _start(raft: Raft, m: Message) -> None:
-    raft.reads.add(m, raft.log.committed)
-    raft.reads.acknowledge(raft.id, raft.reads.last_read())
+    raft.reads.waiting.append((m, raft.log.committed))
+    raft.reads.acked[raft.id] = raft.reads.last_read()
     broadcast_heartbeat(raft)
 
 
