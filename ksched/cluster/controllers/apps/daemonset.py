@@ -20,13 +20,15 @@ from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.owned import Owned, Written
 from ksched.cluster.controllers.common.pods import available_in, is_finished, ready_since
 from ksched.cluster.controllers.common.status import same_status
-from ksched.cluster.controllers.common.workqueue import Backoff, Steps, call, checked
+from ksched.cluster.controllers.common.workqueue import Steps, call, checked
 from ksched.objects.apis.apps import ControllerRevision, DaemonSet
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import LabelSelector
 from ksched.objects.wellknown import SUCCEEDED
 from ksched.sim.kernel import MINUTE, SECOND
+
+_MAX_BACKOFF = 15 * MINUTE
 
 
 class DaemonSetController(Controller):
@@ -42,15 +44,12 @@ class DaemonSetController(Controller):
         self._written = Written(context, (Pod, DaemonSet))
         self._pods = Owned(context, Pod, DaemonSet, self.queue.add, self._written)
         self._revisions = Revisions(context, DaemonSet, self.queue.add)
-        self._failures = Backoff(context.kernel, SECOND, 15 * MINUTE)
-        self._sets.follow(self._enqueue, self._set_deleted)
+        self._failures: dict[tuple[object, ...], tuple[int, int]] = {}
+        """Time of the last failure and back-off, by DaemonSet, generation and node (client-go util/flowcontrol)."""
+        self._sets.follow(self._enqueue, self._pods.owner_deleted)
         self._nodes.add_handler(self._node_changed, self._node_updated)
 
     # -- events -----------------------------------------------------------------------------------------------
-
-    def _set_deleted(self, daemon_set: DaemonSet) -> None:
-        self._pods.expectations.forget(daemon_set.key)
-        self.queue.add(daemon_set.key)
 
     def _node_updated(self, old: Node, new: Node) -> None:
         if old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints:
@@ -140,11 +139,13 @@ class DaemonSetController(Controller):
             self._record(daemon_set, "SucceededDaemonPod", f"Found succeeded {found} delete it")
             return True
         key = (daemon_set.metadata.uid, daemon_set.status.observed_generation, node)
-        wait = self._failures.wait(key)
-        if wait:
+        now = self._kernel.now
+        since, wait = self._failures.get(key, (now, 0))
+        if now - since < wait:
             self.queue.add_after(daemon_set.key, wait)
             return False
-        self._failures.fail(key)
+        is_reset = now - since > 2 * _MAX_BACKOFF
+        self._failures[key] = now, SECOND if is_reset or not wait else min(2 * wait, _MAX_BACKOFF)
         self._record(daemon_set, "FailedDaemonPod", f"Found failed {found} kill it", WARNING)
         return True
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError, modified
@@ -23,6 +24,7 @@ from ksched.sim.kernel import SECOND
 _LONGEST_NAME = 253
 
 
+@dataclass(slots=True)
 class _Sync:
     """One sync's own copy of the Deployment, and its ReplicaSets.
 
@@ -30,12 +32,9 @@ class _Sync:
     sync writes it. ``sets`` are the old ones with the newest at the end, if there is one.
     """
 
-    __slots__ = ("deployment", "newest", "old")
-
-    def __init__(self, deployment: Deployment) -> None:
-        self.deployment = deployment
-        self.newest: ReplicaSet | None = None
-        self.old: list[ReplicaSet] = []
+    deployment: Deployment
+    newest: ReplicaSet | None = None
+    old: list[ReplicaSet] = field(default_factory=list)
 
     @property
     def sets(self) -> list[ReplicaSet]:
@@ -176,8 +175,7 @@ class DeploymentController(Controller):
         for replica_set in active:
             yield from self._resize(sync.deployment, replica_set, 0)
         if not active and not self._old_pods_run(sync):
-            if sync.newest is None:
-                yield from self._make_newest(sync)
+            yield from self._make_newest(sync)
             assert sync.newest is not None
             wanted = sync.deployment.spec.replicas or 0
             if (sync.newest.spec.replicas or 0) != wanted:
@@ -242,19 +240,18 @@ class DeploymentController(Controller):
             return
         wanted = new_replica_set(sync.deployment, sync.old)
         created, error = yield call(self._client.create, wanted)
+        progressing = None
         if error is not None and error.is_already_exists:
             sync.newest = yield from self._resolve_collision(sync, wanted, error)
-            known = None
         elif error is not None:
             yield from self._report_failure(sync, wanted, error)
             raise error
         else:
             sync.newest = created
             self._report_size(sync.deployment, created, 0)
-            known = f'Created new replica set "{created.name}"'
-        progressing = None
-        if known is not None and statuses.has_deadline(sync.deployment):
-            progressing = statuses.condition(self._clock, statuses.PROGRESSING, "True", "NewReplicaSetCreated", known)
+            if statuses.has_deadline(sync.deployment):
+                why = ("NewReplicaSetCreated", f'Created new replica set "{created.name}"')
+                progressing = statuses.condition(self._clock, statuses.PROGRESSING, "True", *why)
         if sync.note(progressing, wanted.metadata.annotations[REVISION_ANNOTATION]):
             yield from checked(self._client.update_status, sync.deployment)
 

@@ -337,13 +337,9 @@ def _request(pod: Pod, resource: str, only: str | None, reason: str) -> int:
 def _unavailable(autoscaler: HorizontalPodAutoscaler, metric: MetricSpec) -> tuple[str, str]:
     """Return the reason and message for an unsupported metric."""
     api = "unable to fetch metrics from custom metrics API: no known available metric versions found"
-    if metric.external is not None:
-        name = metric.external.metric.name if metric.external.metric is not None else ""
-        return "FailedGetExternalMetric", f"unable to get external metric {autoscaler.namespace}/{name}/nil: {api}"
-    if metric.object is not None:
-        name = metric.object.metric.name if metric.object.metric is not None else ""
-        return "FailedGetObjectMetric", f"unable to get metric {name}: {api}"
-    if metric.pods is not None:
-        name = metric.pods.metric.name if metric.pods.metric is not None else ""
-        return "FailedGetPodsMetric", f"unable to get metric {name}: {api}"
+    for kind in ("External", "Object", "Pods"):
+        if (source := getattr(metric, kind.lower())) is not None:
+            name = source.metric.name if source.metric is not None else ""
+            what = f"external metric {autoscaler.namespace}/{name}/nil" if kind == "External" else f"metric {name}"
+            return f"FailedGet{kind}Metric", f"unable to get {what}: {api}"
     return "InvalidMetricSourceType", f'unknown metric source type "{metric.type}"'

@@ -39,11 +39,7 @@ class ReplicaSetController(Controller):
         self._sets = context.informer(self.MODEL)
         self._siblings = context.dependents(self.MODEL)
         self._pods = Owned(context, Pod, self.MODEL, self.queue.add)
-        self._sets.follow(self._enqueue, self._set_deleted)
-
-    def _set_deleted(self, replica_set: Any) -> None:
-        self._pods.expectations.forget(replica_set.key)
-        self.queue.add(replica_set.key)
+        self._sets.follow(self._enqueue, self._pods.owner_deleted)
 
     # -- sync -------------------------------------------------------------------------------------------------
 

@@ -184,15 +184,8 @@ def new_set_annotations(deployment: Deployment, known: dict[str, str], number: i
     if int(old or 0) < number:
         annotations[REVISION_ANNOTATION] = str(number)
         if old is not None:  # the deployment rolled back to this template
-            annotations |= _history(known.get(REVISION_HISTORY), old)
+            kept = [*history.split(","), old] if (history := known.get(REVISION_HISTORY)) else [old]
+            while len(",".join(kept)) > _LONGEST_HISTORY:
+                del kept[0]
+            annotations[REVISION_HISTORY] = ",".join(kept)
     return annotations
-
-
-def _history(known: str | None, old: str) -> dict[str, str]:
-    """Return a ReplicaSet's earlier revision numbers, dropping the oldest beyond the limit."""
-    if not known:
-        return {REVISION_HISTORY: old}
-    kept = [*known.split(","), old]
-    while len(",".join(kept)) > _LONGEST_HISTORY:
-        del kept[0]
-    return {REVISION_HISTORY: ",".join(kept)}

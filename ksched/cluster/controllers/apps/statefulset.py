@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError, modified
@@ -36,6 +37,7 @@ _PARALLEL = "Parallel"
 _TRIES, _BETWEEN_TRIES = 5, 10 * MILLISECOND
 
 
+@dataclass(slots=True)
 class _Sync:
     """A StatefulSet and its pods: ``replicas`` in order, including uncreated ones, and ``surplus`` in reverse.
 
@@ -43,16 +45,13 @@ class _Sync:
     that were deleted to be recreated from another template.
     """
 
-    __slots__ = ("current", "first_missing", "replaced", "replicas", "set", "surplus", "update")
-
-    def __init__(self, owner: StatefulSet, current: ControllerRevision, update: ControllerRevision) -> None:
-        self.set = owner
-        self.current = current
-        self.update = update
-        self.replicas: list[Pod] = []
-        self.surplus: list[Pod] = []
-        self.first_missing: Pod | None = None
-        self.replaced = 0
+    set: StatefulSet
+    current: ControllerRevision
+    update: ControllerRevision
+    replicas: list[Pod] = field(default_factory=list)
+    surplus: list[Pod] = field(default_factory=list)
+    first_missing: Pod | None = None
+    replaced: int = 0
 
     @property
     def is_parallel(self) -> bool:
@@ -253,12 +252,8 @@ class StatefulSetController(Controller):
             for pod in reversed(sync.replicas[partition:])
             if revision(pod) != wanted and pod.metadata.deletion_timestamp is None
         ]
-        if sync.is_parallel:
-            gone = [pod for pod in outdated if pod in missing]
-            outdated = gone + [pod for pod in outdated if pod not in missing][: max(budget, 0)]
-        else:
-            outdated = outdated[: max(budget, 0)]
-        for pod in outdated:
+        gone = [pod for pod in outdated if sync.is_parallel and pod in missing]
+        for pod in gone + [pod for pod in outdated if pod not in gone][: max(budget, 0)]:
             yield from self._delete(owner, pod)
             sync.replaced += 1
 

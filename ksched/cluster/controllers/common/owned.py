@@ -7,6 +7,7 @@ pkg/controller/replicaset/replica_set.go, and pkg/controller/controller_ref_mana
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -20,13 +21,11 @@ from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.sim.kernel import Kernel
 
 
+@dataclass(slots=True)
 class _Expected:
-    __slots__ = ("creations", "deletions", "since")
-
-    def __init__(self, since: int) -> None:
-        self.creations = 0
-        self.deletions: set[str] = set()
-        self.since = since
+    since: int
+    creations: int = 0
+    deletions: set[str] = field(default_factory=set)
 
 
 class Expectations:
@@ -158,6 +157,11 @@ class Owned:
         return referred(self._owners, obj.namespace, reference)
 
     # -- events -----------------------------------------------------------------------------------------------
+
+    def owner_deleted(self, owner: KubeObject) -> None:
+        """Drop an owner's expectations at once, since another of its name may follow before the next sync."""
+        self.expectations.forget(owner.key)
+        self._changed(owner.key)
 
     def _added(self, obj: KubeObject) -> None:
         if obj.metadata.deletion_timestamp is not None:

@@ -141,15 +141,11 @@ def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | N
     def later(left: str, right: str) -> int:
         return _magnitude(now - clock.parse(left)) - _magnitude(now - clock.parse(right))
 
+    def rank(pod: Pod) -> tuple[object, ...]:
+        return _state(pod), _deletion_cost(pod), -neighbours[pod.spec.node_name or ""]
+
     def compare(left: Pod, right: Pod) -> int:
-        by_state = _compared(_state(left), _state(right))
-        if by_state:
-            return by_state
-        by_rank = _compared(
-            (_deletion_cost(left), -neighbours[left.spec.node_name or ""]),
-            (_deletion_cost(right), -neighbours[right.spec.node_name or ""]),
-        )
-        if by_rank:
+        if by_rank := _compared(rank(left), rank(right)):
             return by_rank
         since, other = ready_since(left) or "", ready_since(right) or ""
         if since != other:

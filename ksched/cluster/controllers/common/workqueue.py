@@ -7,7 +7,7 @@ failures are retried after a delay that doubles per key and has a shared rate li
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Generator, Hashable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from typing import Any
 
@@ -195,29 +195,3 @@ class WorkQueue:
         if key in self._dirty:
             self._waiting.append(key)
         self._wake()
-
-
-class Backoff:
-    """Per-key exponential back-off from ``first`` to ``longest`` (client-go util/flowcontrol).
-
-    It resets after more than twice ``longest`` without a failure.
-    """
-
-    def __init__(self, kernel: Kernel, first: int, longest: int) -> None:
-        self._kernel = kernel
-        self._first = first
-        self._longest = longest
-        self._failed: dict[Hashable, tuple[int, int]] = {}
-        """Time of the last failure and delay, by key."""
-
-    def wait(self, key: Hashable) -> int:
-        """Return how long ``key`` waits after its last failure, 0 once expired."""
-        since, wait = self._failed.get(key, (0, 0))
-        return wait if self._kernel.now - since < wait else 0
-
-    def fail(self, key: Hashable) -> None:
-        """Record a failure of ``key``."""
-        now = self._kernel.now
-        since, wait = self._failed.get(key, (now, 0))
-        is_over = now - since > 2 * self._longest
-        self._failed[key] = now, self._first if is_over or not wait else min(2 * wait, self._longest)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
@@ -99,14 +100,12 @@ _LATE = 100 * MILLISECOND
 """Requeue delay past the scheduled time, upstream's allowance for clock skew."""
 
 
+@dataclass(slots=True)
 class _Sync:
     """One sync's own copy of the CronJob, which it writes once, at the end."""
 
-    __slots__ = ("cron_job", "is_changed")
-
-    def __init__(self, cron_job: CronJob) -> None:
-        self.cron_job = cron_job
-        self.is_changed = False
+    cron_job: CronJob
+    is_changed: bool = False
 
     @property
     def active(self) -> tuple[ObjectReference, ...]:

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.status import patch_field, set_pod_condition
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, unless_gone
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, if_found, unless_gone
 from ksched.cluster.priorities import RECONCILE
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod, Toleration
@@ -175,8 +175,8 @@ class TaintEvictionController(Controller):
         """Record the disruption in the pod's status, then delete it."""
         self._report(key, f"Marking for deletion Pod {key[0]}/{key[1]}")
         namespace, name, uid = key
-        pod, error = yield call(self._client.get, Pod, namespace, name)
-        if error is None and pod.metadata.uid == uid:
+        pod = yield from if_found(self._client.get, Pod, namespace, name)
+        if pod is not None and pod.metadata.uid == uid:
             reason = Condition(
                 type=DISRUPTION_TARGET,
                 observed_generation=pod.metadata.generation,
@@ -187,11 +187,9 @@ class TaintEvictionController(Controller):
             now = self._context.clock.timestamp()
             if set_pod_condition(pod, reason, now) is not pod:
                 change = partial(set_pod_condition, new=reason, now=now)
-                _, error = yield call(self._client.patch, Pod, namespace, name, change, subresource="status", uid=uid)
-            if error is None:
-                _, error = yield call(self._client.delete, Pod, namespace, name, uid=uid)
-        if error is not None and not error.is_not_found:
-            raise error
+                pod = yield from if_found(self._client.patch, Pod, *key[:2], change, subresource="status", uid=uid)
+            if pod is not None:
+                yield from if_found(self._client.delete, Pod, namespace, name, uid=uid)
 
     def _report(self, key: Key, message: str) -> None:
         pod = ObjectReference(kind=Pod.KIND, namespace=key[0], name=key[1], api_version=Pod.API_VERSION)

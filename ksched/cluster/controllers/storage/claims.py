@@ -8,7 +8,7 @@ from typing import Any
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.pods import controller_reference, is_finished
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, call
+from ksched.cluster.controllers.common.workqueue import Steps, call, if_found
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim
 from ksched.objects.core.volumes import Volume
@@ -51,11 +51,11 @@ class VolumeProtectionController(Controller):
         if model is PersistentVolumeClaim:
             claim = self._claims.get(namespace, name)
             if claim is not None and not self._is_used(claim):
-                yield from self._release(claim, OF_CLAIMS)
+                yield from if_found(without_finalizer(self._client, claim, OF_CLAIMS))
         else:
             volume = self._volumes.get(None, name)
             if volume is not None and volume.status.phase != "Bound":
-                yield from self._release(volume, OF_VOLUMES)
+                yield from if_found(without_finalizer(self._client, volume, OF_VOLUMES))
 
     def _is_used(self, claim: PersistentVolumeClaim) -> bool:
         """Return whether a bound pod mounts the claim. No other pod is scheduled while the claim terminates."""
@@ -63,11 +63,6 @@ class VolumeProtectionController(Controller):
             pod.spec.node_name and pod.namespace == claim.namespace and claim.name in claims_of(pod)
             for pod in self._pods.store.values()
         )
-
-    def _release(self, obj: Any, finalizer: str) -> Any:
-        _, error = yield without_finalizer(self._client, obj, finalizer)
-        if error is not None and not error.is_not_found:
-            raise error
 
 
 def claims_of(pod: Pod) -> Iterator[str]:

@@ -98,9 +98,7 @@ class ResourceClaimController(Controller):
         if claim is None or claim.status.reserved_for:
             return
         if CLAIM_FINALIZER in claim.metadata.finalizers and (gone or claim.metadata.deletion_timestamp is not None):
-            _, error = yield without_finalizer(self._client, claim, CLAIM_FINALIZER, only_if=_is_unused)
-            if error is not None and not error.is_not_found:
-                raise error
+            yield from if_found(without_finalizer(self._client, claim, CLAIM_FINALIZER, only_if=_is_unused))
         owner = claim.metadata.controller
         if owner is None or owner.kind != Pod.KIND:
             return

@@ -171,8 +171,7 @@ class EvictionManager:
         self._end(worker, message, disruption_target(self.kubelet, message))
 
     def _end(self, worker: PodWorker, message: str, condition: Condition | None = None) -> None:
-        if self.kubelet.on_event:
-            self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
+        self.kubelet.record_event(worker.pod, "Warning", "Evicted", message)
         self._evicted.append(worker)
         worker.end_for("Evicted", message, 1, condition)
 

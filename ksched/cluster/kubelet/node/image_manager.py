@@ -152,8 +152,7 @@ class ImageManager:
         before, _ = self._backoffs.get(key, (0, 0))
         wait = min(max(2 * before, config.initial_backoff), config.max_backoff)
         self._backoffs[key] = (wait, self.kubelet.kernel.now)
-        if self.kubelet.on_event:
-            self.kubelet.record_event(pod, "Warning", "Failed", f'Failed to pull image "{image}": {error}')
+        self.kubelet.record_event(pod, "Warning", "Failed", f'Failed to pull image "{image}": {error}')
         return PullFailure("ErrImagePull", error, min(wait, SECOND))
 
     # -- collection -------------------------------------------------------------------------------------------

@@ -210,7 +210,7 @@ class PodWorker:
     @deferred_while_stalled
     def probed(self, prober: Prober) -> None:
         """Handle a changed probe result."""
-        if prober.failed is not None and self.kubelet.on_event:
+        if prober.failed is not None:
             self.kubelet.record_event(self.pod, "Warning", "Unhealthy", f"{prober.failed.capitalize()} probe failed")
         if not self.busy or self.is_terminating:
             self.kubelet.statuses.report(self)
@@ -328,9 +328,8 @@ class StartRound:
         pod = f"{meta.name}_{meta.namespace}({meta.uid})"
         message = f"back-off {go_duration(run.backoff)} restarting failed container={run.spec.name} pod={pod}"
         run.waiting = ("CrashLoopBackOff", message)
-        if self.kubelet.on_event:
-            text = f"Back-off restarting failed container {run.spec.name} in pod {pod}"
-            self.kubelet.record_event(self.worker.pod, "Warning", "BackOff", text)
+        text = f"Back-off restarting failed container {run.spec.name} in pod {pod}"
+        self.kubelet.record_event(self.worker.pod, "Warning", "BackOff", text)
         self.worker.sync_in(wait)
 
     @deferred_while_stalled
