@@ -17,15 +17,8 @@ from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel
 from ksched.sim.streams import Streams
 
-
-class Torn:
-    """The marker read in place of a partly written record."""
-
-    def __repr__(self) -> str:
-        return "TORN"
-
-
-TORN = Torn()
+TORN = object()
+"""The marker read in place of a partly written record."""
 
 
 class DiskConfig(Options):

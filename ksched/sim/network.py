@@ -10,6 +10,7 @@ new endpoint, or more traffic on one link, shifts no draw on another; and what c
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from itertools import permutations, product
 from typing import Any
 
@@ -43,33 +44,27 @@ class LinkQuality(Options):
         return bool(self.loss or self.duplicate or self.reorder)
 
 
+@dataclass(slots=True)
 class _Endpoint:
     """One life of an endpoint; what is on its way to a life that is over is lost, as a connection's data is."""
 
-    __slots__ = ("receive",)
-
-    def __init__(self, receive: Receive) -> None:
-        self.receive = receive
+    receive: Receive
 
 
+@dataclass(slots=True)
 class _Lane:
-    __slots__ = ("delay", "last")
-
-    def __init__(self, delay: Sampler) -> None:
-        self.delay = delay
-        self.last = 0
+    delay: Sampler
+    last: int = 0
 
 
+@dataclass(slots=True)
 class _Link:
-    __slots__ = ("lanes", "name", "open", "quality", "source", "target")
-
-    def __init__(self, source: str, target: str, name: str, quality: LinkQuality) -> None:
-        self.source = source
-        self.target = target
-        self.name = name
-        self.quality = quality
-        self.open = True
-        self.lanes: dict[str, _Lane] = {}
+    source: str
+    target: str
+    name: str
+    quality: LinkQuality
+    open: bool = True
+    lanes: dict[str, _Lane] = field(default_factory=dict)
 
 
 class Network:
@@ -116,26 +111,19 @@ class Network:
         way = link.lanes.get(lane) or link.lanes.setdefault(lane, _Lane(self._sampler(link, lane)))
         taken = way.delay() if delay is None else delay
         quality = link.quality
-        if quality.has_accidents:
-            self._send_unreliably(link, way, endpoint, message, taken, once)
+        if quality.loss and self._draw(link) < quality.loss:
             return
-        way.last = arrival = max(self._kernel.now + taken, way.last)
-        self._kernel.call_at(arrival, self._arrive, link, endpoint, message, priority=self._priority)
-
-    def _send_unreliably(
-        self, link: _Link, way: _Lane, endpoint: _Endpoint, message: Any, taken: int, once: bool
-    ) -> None:
-        quality, rng = link.quality, self._streams.generator(link.name + "/accidents")
-        if quality.loss and rng.random() < quality.loss:
-            return
-        copies = 2 if quality.duplicate and rng.random() < quality.duplicate and not once else 1
+        copies = 2 if quality.duplicate and self._draw(link) < quality.duplicate and not once else 1
         for _ in range(copies):
             arrival = max(self._kernel.now + taken, way.last)
-            if quality.reorder and rng.random() < quality.reorder:
+            if quality.reorder and self._draw(link) < quality.reorder:
                 arrival += Sampler(quality.detour, self._streams, f"{link.name}/detour")()
             else:
                 way.last = arrival
             self._kernel.call_at(arrival, self._arrive, link, endpoint, message, priority=self._priority)
+
+    def _draw(self, link: _Link) -> float:
+        return self._streams.generator(f"{link.name}/accidents").random()
 
     def _arrive(self, link: _Link, endpoint: _Endpoint, message: Any) -> None:
         if link.open and self._endpoints.get(link.target) is endpoint:

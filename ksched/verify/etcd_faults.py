@@ -87,9 +87,7 @@ class FaultInjector(Observer):
     def _black_out(self) -> None:
         """Cut the power to all members."""
         for member in list(self._etcd.group.members):
-            if self._etcd.group.members[member].up:
-                self._etcd.crash(member)
-                self._kernel.call_later(self._within(100 * MILLISECOND), self._etcd.restart, member)
+            self._crash_and_restart(member, 100 * MILLISECOND)
 
     def _restart(self) -> None:
         for member in list(self._etcd.group.members):

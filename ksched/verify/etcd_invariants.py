@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 from ksched.cluster.etcd.member import Member, Observer, Proposal
 from ksched.cluster.etcd.ops import FROM_KEY, LeaseGrant, LeaseRevoke, Range
 from ksched.cluster.etcd.raft import Entry, Role, Snapshot, SoftState
-from ksched.cluster.etcd.store import Store
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.verify.swarm import Violation
 
@@ -112,14 +111,9 @@ class Invariants(Observer):
         states: dict[int, tuple[int, Any]] = {}
         for member in members:
             if member.up:
-                contents = contents_of(member.store)
+                store = member.store
+                contents = store.revision, store.range(Range(FROM_KEY, FROM_KEY)).kvs, sorted(store.leases)
                 one, state = states.setdefault(member.applied, (member.id, contents))
                 if state != contents:
                     text = f"members {one} and {member.id} differ after entry {member.applied}"
                     raise Violation("state-machine safety", text)
-
-
-def contents_of(store: Store) -> tuple[int, list[Any], list[int]]:
-    """Return revision, live keys and leases of a store, to be compared."""
-    keys = store.range(Range(FROM_KEY, FROM_KEY)).kvs
-    return store.revision, keys, sorted(store.leases)

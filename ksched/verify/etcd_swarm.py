@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Annotated
 
@@ -128,10 +129,8 @@ class _Oracle:
         store.watch(self._note, FROM_KEY, FROM_KEY, prev_kv=True)
         for entry in entries:
             if isinstance(entry, Proposal):
-                try:
+                with suppress(EtcdError):
                     store.apply(entry.op)
-                except EtcdError:
-                    continue
         self.store = store
 
     def _note(self, batch: WatchBatch) -> None:

@@ -59,7 +59,7 @@ class Autoscaling:
                 self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)
             else:
                 self.scaler = ClusterAutoscaler(clock, client, streams, snapshot, self.cloud, options.scaler)
-        self.cloud.changed.append(self._changed)
+        self.cloud.changed = self._changed
         self.descheduler: Descheduler | None = None
         if options.descheduler is not None:
             client = api.client("descheduler")

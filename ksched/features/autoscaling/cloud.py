@@ -50,7 +50,7 @@ class Cloud:
         """All machines ever ordered, in order."""
         self.present: dict[str, Machine] = {}
         """Machines ordered and not yet returned, by name."""
-        self.changed: list[Callable[[], object]] = []
+        self.changed: Callable[[], object] = lambda: None
         self._kernel = kernel
         self._client = PersistentClient(client)
         self._streams = streams
@@ -107,7 +107,7 @@ class Cloud:
             delay = Sampler(self.groups[group].start_up, self._streams, f"node-group/{name}")()
             joining = self._kernel.call_later(delay, self._join, name, priority=ADD_NODE)
             names.append(self._add(group, joining).name)
-        self._notify()
+        self.changed()
         return names
 
     def release(self, name: str) -> None:
@@ -117,13 +117,13 @@ class Cloud:
             machine.joining.cancel()
         else:
             self._client.delete(Node, None, name)
-        self._notify()
+        self.changed()
 
     def _left(self, node: Node) -> None:
         """Handle the deletion of a Node. Unless the cloud deleted it, its machine has failed permanently."""
         if node.name in self.present:
             self._returned(node.name)
-            self._notify()
+            self.changed()
 
     def _returned(self, name: str) -> Machine:
         machine = self.present.pop(name)
@@ -143,8 +143,4 @@ class Cloud:
         machine = self.present[name]
         machine.joining = None
         self._client.create(self.node(machine.group, name))
-        self._notify()
-
-    def _notify(self) -> None:
-        for changed in self.changed:
-            changed()
+        self.changed()

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 import numpy as np
-import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
@@ -19,7 +18,7 @@ from ksched.objects.apis.pod_groups import gang_of, workload_of
 from ksched.objects.wellknown import GANG, GANG_MIN
 from ksched.runs.feature import Feature
 from ksched.runs.recording.columns import NEVER
-from ksched.runs.recording.pod_log import PodLog
+from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.traces import Trace
@@ -108,8 +107,6 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
 
     return replay.changed(changed)
 
-
-Ints = npt.NDArray[np.int64]
 
 _LATER = np.iinfo(np.int64).max
 """A sort key that puts missing times last."""

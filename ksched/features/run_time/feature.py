@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import prod
@@ -13,7 +12,9 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work
-from ksched.errors import InputError, KschedError, nearest
+from ksched.common.files import file_sha256
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError, KschedError
 from ksched.features.run_time.models import (
     GPU_MODEL,
     NODE,
@@ -52,7 +53,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         for name in sorted(self.options.curves.keys() - {"*"}):
             known = {text for key in ("model", "app") for text in self.setup.trace().workloads[key].to_pylist() if text}
             if name not in known:
-                hint = f"did you mean {guess!r}?" if (guess := nearest(name, known)) else 'use "*" for all jobs'
+                hint = did_you_mean(name, known) or 'use "*" for all jobs'
                 where = self.setup.where((self.key, "scaling"))
                 raise InputError(f"no job has the model or app {name!r}", where=where, hint=hint)
 
@@ -63,7 +64,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         options, origin, hashes = self.options, self.setup.where((self.key,)), {}
         for role, file in (("factors", options.factors), ("pairs", options.pairs and options.pairs.file)):
             if isinstance(file, str):
-                hashes[f"run_time {role}"] = hashlib.sha256(Path(file).read_bytes()).hexdigest()
+                hashes[f"run_time {role}"] = file_sha256(Path(file))
         if options.model is not None:
             hashes["run_time model"] = source_hash(load_class(options.model, where=origin), options.model, where=origin)
         return hashes

@@ -106,14 +106,13 @@ def _texts(values: Sequence[str | None], codes: np.ndarray[Any, np.dtype[np.int6
     return pa.array(values, pa.string()).dictionary_encode().take(pa.array(codes))
 
 
-class Spread:
+class Spread(NamedTuple):
     """Counts of the listening backends among ``total``: overall, by node and by zone."""
 
-    def __init__(self, total: int, by_node: Counter[str], by_zone: Counter[str]) -> None:
-        self.total = total
-        self.listening = by_node.total()
-        self.by_node = by_node
-        self.by_zone = by_zone
+    total: int
+    listening: int
+    by_node: Counter[str]
+    by_zone: Counter[str]
 
 
 class Group:
@@ -168,7 +167,7 @@ class Group:
             by_zone: Counter[str] = Counter()
             for node, count in by_node.items():
                 by_zone[zones.get(node, "")] += count
-            known = backends, Spread(len(backends), by_node, by_zone)
+            known = backends, Spread(len(backends), by_node.total(), by_node, by_zone)
             if len(backends) > 1:
                 self._spreads[id(backends)] = known
         return known[1]

@@ -221,24 +221,22 @@ class ScaleDown:
         numbers = {name: table.resources.get(name) for name in GPU_RESOURCES}
         return [name for name, number in numbers.items() if number is not None and table.allocatable[number, row] > 0]
 
+    def _with_verdict(self, name: str, *verdicts: Verdict) -> Iterator[PodView]:
+        """List a node's pods that are not expendable and have one of these verdicts."""
+        cutoff = self._options.expendable_pods_priority_cutoff
+        return (
+            pod for pod in self._snapshot.pods_on(name) if pod.priority >= cutoff and self._verdict(pod) in verdicts
+        )
+
     def _movable(self, name: str) -> Iterator[PodView]:
         """List the pods that would have to move or that block the node's removal."""
-        cutoff = self._options.expendable_pods_priority_cutoff
-        for pod in self._snapshot.pods_on(name):
-            if pod.priority >= cutoff and self._verdict(pod) in (Verdict.MOVES, Verdict.BLOCKS):
-                yield pod
+        return self._with_verdict(name, Verdict.MOVES, Verdict.BLOCKS)
 
     def _verdict(self, pod: PodView) -> Verdict:
         return verdict(pod.pod, self._snapshot.objects, self._options, self._age, self._disrupted)
 
     def _age(self, timestamp: str) -> int:
         return self._kernel.now - self._clock.parse(timestamp)
-
-    def _awaits_completion(self, name: str) -> bool:
-        cutoff = self._options.expendable_pods_priority_cutoff
-        return any(
-            pod.priority >= cutoff and self._verdict(pod) is Verdict.WAITS for pod in self._snapshot.pods_on(name)
-        )
 
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
         """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
@@ -267,7 +265,7 @@ class ScaleDown:
                 break
             if drain and sum(self.going.values()) >= options.max_drain_parallelism:
                 break
-            if self._cloud.spare(group) <= leaving[group] or self._awaits_completion(name):
+            if self._cloud.spare(group) <= leaving[group] or any(self._with_verdict(name, Verdict.WAITS)):
                 continue
             leaving[group] += 1
             self.going[name] = drain
@@ -279,7 +277,7 @@ class ScaleDown:
     def _empty(self, name: str) -> None:
         """Evict the node's pods once its taint has propagated."""
         pods = list(self._movable(name))
-        is_blocked = self._awaits_completion(name) or any(self._verdict(pod) is Verdict.BLOCKS for pod in pods)
+        is_blocked = any(self._with_verdict(name, Verdict.WAITS, Verdict.BLOCKS))
         if is_blocked or (pods and not self.going[name]):
             self._emptied(name, False)  # a pod arrived meanwhile
             return
