@@ -17,7 +17,7 @@ import typer
 from ksched.cluster.etcd.leases import Lessor
 from ksched.cluster.etcd.member import Member
 from ksched.cluster.etcd.ops import WatchBatch
-from ksched.cluster.etcd.raft import Entry, HardState, Message, Snapshot, election, read_requests
+from ksched.cluster.etcd.raft import Entry, HardState, Message, Snapshot, election, leader
 from ksched.cluster.etcd.raft.log import RaftLog
 from ksched.cluster.etcd.raft.raft import Raft
 from ksched.cluster.etcd.server import Etcd
@@ -97,7 +97,7 @@ def answer_before_sync(self: Disk, then: Callable[..., object], *args: Any) -> N
 
 
 def read_without_quorum(raft: Raft, m: Message) -> None:
-    read_requests._answer(raft, m, raft.log.committed)
+    leader._answer_read(raft, m, raft.log.committed)
 
 
 # -- state ----------------------------------------------------------------------------------------------------
@@ -140,7 +140,7 @@ MUTATIONS = (
     ),
     Mutation("an append cuts off what is there already", RaftLog, "_find_conflict", always_truncate),
     Mutation("members answer before the disk has synced", Disk, "sync", answer_before_sync),
-    Mutation("read index does not ask a quorum", read_requests, "_start", read_without_quorum),
+    Mutation("read index does not ask a quorum", leader, "_start_read", read_without_quorum),
     Mutation("linearizable reads are served locally", Member, "read", Member.read_local),
     Mutation("an entry is applied twice", Member, "_apply", apply_twice),
     Mutation("a snapshot moves the log and not the state", Member, "_restore", keep_old_state),

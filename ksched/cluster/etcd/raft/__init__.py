@@ -12,6 +12,7 @@ from ksched.cluster.etcd.raft.errors import (
     RaftError,
     SnapshotOutOfDate,
 )
+from ksched.cluster.etcd.raft.log import MemoryStorage
 from ksched.cluster.etcd.raft.messages import (
     Entry,
     EntryType,
@@ -25,7 +26,6 @@ from ksched.cluster.etcd.raft.messages import (
 )
 from ksched.cluster.etcd.raft.raft import RaftConfig
 from ksched.cluster.etcd.raft.raw_node import RawNode, Ready
-from ksched.cluster.etcd.raft.storage import MemoryStorage
 
 __all__ = [
     "Compacted",

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from ksched.cluster.etcd.raft import election, follower, leader, read_requests
+from ksched.cluster.etcd.raft import election, follower, leader
 from ksched.cluster.etcd.raft.errors import InvariantViolated
-from ksched.cluster.etcd.raft.log import RaftLog
+from ksched.cluster.etcd.raft.log import MemoryStorage, RaftLog
 from ksched.cluster.etcd.raft.messages import (
     NONE,
     Entry,
@@ -24,8 +24,6 @@ from ksched.cluster.etcd.raft.messages import (
     Role,
 )
 from ksched.cluster.etcd.raft.progress import ProgressTracker
-from ksched.cluster.etcd.raft.read_requests import ReadIndexQueue
-from ksched.cluster.etcd.raft.storage import MemoryStorage
 
 
 @dataclass(slots=True, frozen=True, kw_only=True)
@@ -88,7 +86,7 @@ class Raft:
         self.messages: list[Message] = []
         self.messages_after_sync: list[Message] = []
         self.read_states: list[ReadState] = []
-        self.reads = ReadIndexQueue()
+        self.reads = leader.ReadIndexQueue()
         self.postponed_reads: list[Message] = []
         # The last conf change in the log may be here; until it is applied no other is taken.
         self.pending_conf_index = 0
@@ -145,7 +143,7 @@ class Raft:
                 leader.check_quorum(self)
                 if self.role is not Role.LEADER:
                     return
-        read_requests.broadcast_heartbeat(self)
+        leader.broadcast_heartbeat(self)
 
     def campaign(self) -> None:
         kind = election.Campaign.PRE_ELECTION if self.config.pre_vote else election.Campaign.ELECTION
@@ -166,7 +164,7 @@ class Raft:
         self.randomized_election_timeout = self.config.election_tick + self._randrange(self.config.election_tick)
         self.tracker.reset(self.id, self.log.last_index())
         self.pending_conf_index = 0
-        self.reads = ReadIndexQueue()
+        self.reads = leader.ReadIndexQueue()
 
     def become_follower(self, term: int, lead: int) -> None:
         self._reset(term)

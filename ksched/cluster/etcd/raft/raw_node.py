@@ -10,6 +10,7 @@ from typing import Any
 from ksched.cluster.etcd.raft import leader
 from ksched.cluster.etcd.raft.configuration import ConfChange, Configuration
 from ksched.cluster.etcd.raft.errors import InvariantViolated, PeerNotFound
+from ksched.cluster.etcd.raft.log import MemoryStorage
 from ksched.cluster.etcd.raft.messages import (
     RESPONSE_TYPES,
     Entry,
@@ -23,7 +24,6 @@ from ksched.cluster.etcd.raft.messages import (
 )
 from ksched.cluster.etcd.raft.progress import ProgressState
 from ksched.cluster.etcd.raft.raft import Raft, RaftConfig
-from ksched.cluster.etcd.raft.storage import MemoryStorage
 
 
 @dataclass(slots=True)
