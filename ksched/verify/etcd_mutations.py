@@ -181,7 +181,7 @@ def _broken(find: Callable[..., Violation | None], history: Any) -> Violation | 
 
 
 def main(
-    seeds: Annotated[int, typer.Option(help="Seeds to try for each mutation before the scenarios.")] = 120,
+    seeds: Annotated[int, typer.Option(help="Seeds to try for each mutation before the scenarios.")] = 240,
 ) -> None:
     """Make each mistake in turn and print the table."""
     missed = 0

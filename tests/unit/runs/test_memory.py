@@ -9,7 +9,7 @@ from dataclasses import replace
 import pyarrow.parquet as pq
 import pytest
 
-from ksched.cluster.apiserver import compaction
+from ksched.cluster.apiserver import storage
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.recording import decision_log
@@ -41,7 +41,7 @@ def _spec(folder, pods):
 
 @pytest.mark.slow
 def test_twice_the_pods_leave_no_more_objects(tmp_path, monkeypatch):
-    monkeypatch.setattr(compaction, "_REVISIONS", 100)
+    monkeypatch.setattr(storage, "_REVISIONS", 100)
 
     def left(pods):
         folder = tmp_path / str(pods)
