@@ -5,11 +5,11 @@ Upstream: pkg/scheduler/preemption/fairsharing of kubernetes-sigs/kueue, for coh
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Literal
 
 from ksched_plugins.shares.quota import ClusterQueue, Workload
-from ksched_plugins.shares.reclaim import Reason, Target, eviction_order, preemptible, restore, spare
+from ksched_plugins.shares.reclaim import Reason, Target, eviction_order, preemptible, take_targets
 
 Strategy = Literal["LessThanOrEqualToFinalShare", "LessThanInitialShare"]
 _ByQueue = dict[ClusterQueue, list[Workload]]
@@ -22,20 +22,13 @@ def fair_targets(
     """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
     lacks."""
     candidates = _candidates(queue, workload, needed)
-    taken: list[Target] = []
 
     def fits() -> bool:
         with queue.having(workload.requests, -1):
             return queue.fits(workload.requests)
 
     with queue.having(workload.requests):
-        fitted, later = _first(queue, candidates, needed, strategies[0], taken, fits)
-        if not fitted and len(strategies) > 1:
-            fitted = _second(queue, later, taken, fits)
-    if not fitted:
-        restore(taken)
-        return []
-    return spare(taken, lambda: queue.fits(workload.requests))
+        return take_targets(_offered(queue, candidates, needed, strategies), fits)
 
 
 def _candidates(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> _ByQueue:
@@ -62,49 +55,27 @@ def _largest_first(queue: ClusterQueue, candidates: _ByQueue) -> Iterator[Cluste
         yield max(left, key=order)
 
 
-def _first(
-    queue: ClusterQueue,
-    candidates: _ByQueue,
-    needed: Collection[str],
-    strategy: Strategy,
-    taken: list[Target],
-    fits: Callable[[], bool],
-) -> tuple[bool, _ByQueue]:
-    """Apply the first strategy; return whether the workload fits, and the candidates that it skipped."""
-    later: _ByQueue = {}
+def _offered(
+    queue: ClusterQueue, candidates: _ByQueue, needed: Collection[str], strategies: Sequence[Strategy]
+) -> Iterator[Target]:
+    """Yield targets by the first strategy, then by the second. The caller releases each before it takes the next."""
+    skipped: _ByQueue = {}
     entitled = queue.is_within_nominal(needed)
-
-    def preempt(other: ClusterQueue, one: Workload, reason: Reason) -> bool:
-        other.release(one)
-        taken.append(Target(one, other, reason))
-        return fits()
-
     for other in _largest_first(queue, candidates):
         if other is queue or entitled:
-            reason = Reason.IN_QUEUE if other is queue else Reason.RECLAIM
-            if preempt(other, candidates[other].pop(0), reason):
-                return True, later
+            yield Target(candidates[other].pop(0), other, Reason.IN_QUEUE if other is queue else Reason.RECLAIM)
             continue
         share, before = queue.share(), other.share()
         while candidates[other]:
             one = candidates[other].pop(0)
             with other.having(one.requests, -1):
-                passes = share < before if strategy == "LessThanInitialShare" else share <= other.share()
+                passes = share < before if strategies[0] == "LessThanInitialShare" else share <= other.share()
             if passes:
-                if preempt(other, one, Reason.FAIR_SHARING):
-                    return True, later
+                yield Target(one, other, Reason.FAIR_SHARING)
                 break  # another queue may have the largest share now
-            later.setdefault(other, []).append(one)
-    return False, later
-
-
-def _second(queue: ClusterQueue, candidates: _ByQueue, taken: list[Target], fits: Callable[[], bool]) -> bool:
-    """Preempt one more workload from each queue with a larger share than ``queue``."""
-    for other in _largest_first(queue, candidates):
-        one = candidates.pop(other)[0]
+            skipped.setdefault(other, []).append(one)
+    # The second strategy takes one more workload from each queue with a larger share.
+    for other in _largest_first(queue, skipped) if len(strategies) > 1 else ():
+        one = skipped.pop(other)[0]
         if queue.share() < other.share():
-            other.release(one)
-            taken.append(Target(one, other, Reason.FAIR_SHARING))
-            if fits():
-                return True
-    return False
+            yield Target(one, other, Reason.FAIR_SHARING)

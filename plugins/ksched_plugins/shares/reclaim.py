@@ -5,7 +5,7 @@ Upstream: pkg/scheduler/preemption of kubernetes-sigs/kueue, for cohorts without
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable
 from enum import StrEnum
 from functools import partial
 from typing import NamedTuple
@@ -28,12 +28,6 @@ class Target(NamedTuple):
     workload: Workload
     queue: ClusterQueue
     reason: Reason
-
-
-class _Candidate(NamedTuple):
-    target: Target
-    lets_borrow: bool
-    """Whether it may be preempted where the preemptor's queue would borrow afterwards."""
 
 
 def short_of(queue: ClusterQueue, workload: Workload) -> frozenset[str]:
@@ -71,50 +65,36 @@ def eviction_order(workload: Workload) -> tuple[bool, int, int, str]:
 def targets(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[Target]:
     """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
     lacks."""
-    candidates = _candidates(queue, workload, needed)
-    foreign = [one for one in candidates if one.target.queue is not queue]
+    candidates, would_borrow = _candidates(queue, workload, needed), queue.borrows_for(workload.requests)
     below = all(queue.used(resource) < queue.quota(resource).nominal for resource in needed)
-    if not foreign or (not queue.borrows_while_reclaiming and not below):
+    if all(one.queue is queue for one in candidates) or (not queue.borrows_while_reclaiming and not below):
         attempts = [True]
-    elif not queue.borrows_while_reclaiming and queue.borrows_for(workload.requests):
+    elif not queue.borrows_while_reclaiming and would_borrow:
         attempts = [False, True]
     else:
         attempts = [True, False]
     for borrowing in attempts:
-        offered = _offered(candidates, queue, needed, borrowing=borrowing)
-        chosen = _take(offered, partial(queue.fits, workload.requests, borrowing=borrowing))
-        if chosen:
+        allowed = [one for one in candidates if not (borrowing and would_borrow and one.reason is Reason.RECLAIM)]
+        # Lazy, because a candidate's queue may have stopped borrowing by its turn.
+        offered = (one for one in allowed if one.queue is queue or not one.queue.is_within_nominal(needed))
+        if chosen := take_targets(offered, partial(queue.fits, workload.requests, borrowing=borrowing)):
             return chosen
     return []
 
 
-def _offered(
-    candidates: Iterable[_Candidate], queue: ClusterQueue, needed: Collection[str], *, borrowing: bool
-) -> Iterator[Target]:
-    """Yield the candidates lazily, because their queue may have stopped borrowing by their turn."""
-    for one in candidates:
-        other = one.target.queue
-        if other is queue or ((one.lets_borrow or not borrowing) and not other.is_within_nominal(needed)):
-            yield one.target
-
-
-def _take(offered: Iterable[Target], fits: Callable[[], bool]) -> list[Target]:
+def take_targets(offered: Iterable[Target], fits: Callable[[], bool]) -> list[Target]:
     """Take targets in order until the workload ``fits``, then drop unneeded ones; [] if it never fits.
 
     The queues are left unchanged.
     """
     taken: list[Target] = []
-    fitted = False
     for target in offered:
         target.queue.release(target.workload)
         taken.append(target)
-        fitted = fits()
-        if fitted:
-            break
-    if not fitted:
-        restore(taken)
-        return []
-    return spare(taken, fits)
+        if fits():
+            return spare(taken, fits)
+    restore(taken)
+    return []
 
 
 def spare(taken: list[Target], fits: Callable[[], bool]) -> list[Target]:
@@ -137,26 +117,17 @@ def restore(taken: Iterable[Target]) -> None:
         target.queue.admit(target.workload)
 
 
-def _candidates(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[_Candidate]:
-    """Return all preemption candidates in order, those of other queues first."""
-    own = preemptible(queue, queue, workload, needed)
-    found = [*_foreign(queue, workload, needed)]
-    found.sort(key=lambda one: eviction_order(one.target.workload))
-    found += [_Candidate(Target(one, queue, Reason.IN_QUEUE), True) for one in sorted(own, key=eviction_order)]
-    found.sort(key=lambda one: not one.target.workload.evicted)
-    return found
-
-
-def _foreign(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> Iterator[_Candidate]:
-    has_advantage = not queue.borrows_for(workload.requests)
+def _candidates(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[Target]:
+    """Return all preemption candidates in order: those already evicted, then those of other queues."""
+    may_borrow = queue.borrows_while_reclaiming and queue.borrows_for(workload.requests)
+    found = [Target(one, queue, Reason.IN_QUEUE) for one in preemptible(queue, queue, workload, needed)]
     for other in queue.in_cohort:
         if other is queue or other.is_within_nominal(needed):
             continue
         for one in preemptible(other, queue, workload, needed):
-            lets_borrow = has_advantage or (queue.borrows_while_reclaiming and _below_threshold(queue, workload, one))
-            while_borrowing = lets_borrow and not has_advantage
-            reason = Reason.RECLAIM_WHILE_BORROWING if while_borrowing else Reason.RECLAIM
-            yield _Candidate(Target(one, other, reason), lets_borrow)
+            while_borrowing = may_borrow and _below_threshold(queue, workload, one)
+            found.append(Target(one, other, Reason.RECLAIM_WHILE_BORROWING if while_borrowing else Reason.RECLAIM))
+    return sorted(found, key=lambda one: (not one.workload.evicted, one.queue is queue, eviction_order(one.workload)))
 
 
 def _below_threshold(queue: ClusterQueue, preemptor: Workload, candidate: Workload) -> bool:
