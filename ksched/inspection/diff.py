@@ -72,52 +72,29 @@ def compared(policy: Explanation, baseline: Explanation) -> Iterator[Row]:
     chosen = [explanation.decision.node for explanation in (policy, baseline)]
     turns = zip_longest(policy.ranking()["node"], baseline.ranking()["node"])
     ordered = dict.fromkeys(name for name in chain(chosen, *turns, policy.nodes) if name is not None)
-    mine, theirs = Judgements(policy), Judgements(baseline)
+    rejected = policy.rejections(), baseline.rejections()
     for name in list(ordered)[:MOST_ROWS]:
-        yield Row(name, mine[name], theirs[name])
+        yield Row(name, _judgement(policy, name, rejected[0]), _judgement(baseline, name, rejected[1]))
 
 
-class Judgements:
-    """An explanation by node."""
-
-    def __init__(self, explanation: Explanation) -> None:
-        self._explanation = explanation
-        self._row = {name: row for row, name in enumerate(explanation.nodes)}
-        self._position = {
-            name: i for i, name in enumerate(n for n in explanation.nodes if explanation.feasible[self._row[n]])
-        }
-        self._reasons: dict[str, str] = {}
-        for rejection in explanation.rejections().to_dict("records"):
-            node, text = str(rejection["node"]), f"{rejection['plugin']}: {rejection['reason']}"
-            self._reasons[node] = f"{self._reasons[node]}; {text}" if node in self._reasons else text
-
-    def __getitem__(self, node: str) -> Judgement:
-        """Return the evaluation of ``node``."""
-        if node not in self._row:
-            return Judgement(False, False, "not in this cluster", None, {})
-        explanation, row = self._explanation, self._row[node]
-        position = self._position.get(node)
-        if position is None and isinstance(explanation, StoredExplanation):
-            saw_all = explanation.decision.evaluated == len(explanation.nodes)
-            if saw_all and len(self._position) == explanation.decision.feasible:
-                return Judgement(False, True, "rejected", None, {})
-            return Judgement(None, saw_all, "not recorded", None, {})
-        if position is None:
-            return Judgement(False, bool(explanation.looked_at[row]), self._reasons.get(node, ""), None, {})
-        scores = {
-            detail.plugin: PluginScore(
-                _finite(detail.raw[position].item()),
-                int(detail.normalized[position]),
-                detail.weight,
-                int(detail.weighted[position]),
-            )
-            for detail in explanation.scores
-        }
-        return Judgement(True, True, "", int(explanation.totals[position]), scores)
-
-
-def _finite(value: float) -> float | None:
-    return value if isfinite(value) else None
+def _judgement(explanation: Explanation, node: str, rejections: pd.DataFrame) -> Judgement:
+    """Return an explanation's evaluation of one node."""
+    if node not in explanation.nodes:
+        return Judgement(False, False, "not in this cluster", None, {})
+    row, feasible = explanation.nodes.index(node), explanation.feasible
+    if not feasible[row] and isinstance(explanation, StoredExplanation):
+        saw_all = explanation.decision.evaluated == len(explanation.nodes)
+        if saw_all and feasible.sum() == explanation.decision.feasible:
+            return Judgement(False, True, "rejected", None, {})
+        return Judgement(None, saw_all, "not recorded", None, {})
+    if not feasible[row]:
+        reasons = (f"{one.plugin}: {one.reason}" for one in rejections[rejections["node"] == node].itertuples())
+        return Judgement(False, bool(explanation.looked_at[row]), "; ".join(reasons), None, {})
+    position, scores = int(feasible[:row].sum()), {}
+    for detail in explanation.scores:
+        raw, normalized, points = (each.item(position) for each in (detail.raw, detail.normalized, detail.weighted))
+        scores[detail.plugin] = PluginScore(raw if isfinite(raw) else None, int(normalized), detail.weight, int(points))
+    return Judgement(True, True, "", int(explanation.totals[position]), scores)
 
 
 Selection = str | Path | Mapping[str, Any]

@@ -90,11 +90,6 @@ class Pair:
     baseline: RecordedRun
     policy_axes: tuple[str, ...]
 
-    @property
-    def workload(self) -> dict[str, str]:
-        """The axes both have in common, but for the seed."""
-        return {a: v for a, v in self.run.axes.items() if a not in self.policy_axes and a != SEED}
-
 
 def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
     """Explain the first decision that differs between two recorded runs; return None if all are equal."""
@@ -143,19 +138,15 @@ def _pairs(directory: ResultDirectory, given: Mapping[str, str] | None) -> Itera
     """Pair each policy and workload with the baseline on the first seed both finished, in plan order."""
     baseline = {str(a): str(v) for a, v in (given or directory.plan().get("baseline") or {}).items()}
     finished = [cell for cell in cells_of(directory, planned_only=True) if directory.state(cell.run_id) == "done"]
-    by_axes = {_key(cell.axes): cell for cell in finished}
+    by_axes = {frozenset(cell.axes.items()): cell for cell in finished}
     seen = set()
     for cell in finished:
-        other = by_axes.get(_key({**cell.axes, **baseline}))
-        question = _key({axis: value for axis, value in cell.axes.items() if axis != SEED})
+        other = by_axes.get(frozenset({**cell.axes, **baseline}.items()))
+        question = frozenset((axis, value) for axis, value in cell.axes.items() if axis != SEED)
         if other is None or other.axes == cell.axes or question in seen:
             continue
         seen.add(question)
         yield Pair(cell, other, tuple(baseline))
-
-
-def _key(axes: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
-    return tuple(sorted(axes.items()))
 
 
 def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
@@ -247,7 +238,7 @@ def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
     return {
         "policy": {axis: pair.run.axes[axis] for axis in pair.policy_axes},
         "baseline": {axis: pair.baseline.axes[axis] for axis in pair.policy_axes},
-        "workload": pair.workload,
+        "workload": {axis: value for axis, value in pair.run.axes.items() if axis not in (*pair.policy_axes, SEED)},
         "seed": int(pair.run.axes.get(SEED, pair.run.facts["seed"])),
         "trace": str(pair.run.facts["trace"]["name"]),
         "run": pair.run.run_id,
@@ -260,31 +251,20 @@ def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
     }
 
 
-def _choice(number: int, mine: Choice | None, other: Choice | None) -> dict[str, Any]:
-    shown = mine or other or Choice(0, "", 0, "", None)  # one run has ended, and the other only repeats failures
-    return {
-        "decision": number,
-        "time_us": shown.t_us,
-        "pod": shown.pod,
-        "attempt": shown.attempt,
-        "node": mine.node if mine else None,
-        "baseline_node": other.node if other else None,
-    }
-
-
 def _divergence(
     run: RecordedRun, baseline: RunExplainer, choices: tuple[RecordedChoices, RecordedChoices], number: int
 ) -> Divergence:
-    mine, other = choices
-    choice = _choice(number, mine.at(number), other.at(number))
-    note = _note(mine.at(number), other.at(number))
-    for name, side in (("the policy", mine), ("the baseline", other)):
+    mine, other = (side.at(number) for side in choices)
+    shown = mine or other or Choice(0, "", 0, "", None)  # one run has ended, and the other only repeats failures
+    choice = number, shown.t_us, shown.pod, shown.attempt, mine.node if mine else None, other.node if other else None
+    note = _note(mine, other)
+    for name, side in zip(("the policy", "the baseline"), choices, strict=True):
         if side.at(number) is None and number < side.total:
             note = f"{name} repeats an earlier failure"
     if note:
-        return Divergence(**choice, nodes=0, feasible=(0, 0), note=note, rows=())
+        return Divergence(*choice, nodes=0, feasible=(0, 0), note=note, rows=())
     b, nodes_b = baseline.explain(number)
-    with closing(RunExplainer(run, mine)) as explainer:
+    with closing(RunExplainer(run, choices[0])) as explainer:
         a, nodes_a = explainer.explain(number)
     rows: tuple[Row, ...] = ()
     if nodes_a is None or nodes_b is None:
@@ -294,7 +274,7 @@ def _divergence(
         if not nodes_a.equals(nodes_b):
             note = "the node states already differ because of an earlier side effect, such as a preemption"
     feasible = (a.decision.feasible, b.decision.feasible)
-    return Divergence(**choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
+    return Divergence(*choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
 
 
 def _note(mine: Choice | None, other: Choice | None) -> str:

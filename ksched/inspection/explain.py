@@ -18,7 +18,6 @@ from ksched.inspection.specs import change_notes, check_experiment_exists, fallb
 from ksched.inspection.stored import (
     TableRow,
     candidates,
-    decision_row,
     job_events,
     stored_explanation,
     unadmitted_explanation,
@@ -62,7 +61,7 @@ class RunExplainer:
     def explain(self, number: int, fit_on: tuple[str, ...] = ()) -> ExplainedDecision:
         """Explain the decision whose ``seq`` is ``number``; ``fit_on`` is as in :func:`ksched.explain`."""
         if (number, fit_on) not in self._answers:
-            row = decision_row(self._run, number)
+            row = self._run.rows("decisions", equals("seq", number))[0]
             try:
                 answer = self._simulate(row, fit_on)
             except InputError as error:

@@ -431,23 +431,6 @@ def start_trace(
         >>> ksched.start_trace(jobs, nodes=[{"name": "a", "cpu": 4, "mem_gb": 16}]).step().node
         'a'
     """
-    return RunSession(
-        spec_of_trace(trace, nodes=nodes, policy=policy, seed=seed, replay=replay, cluster=cluster, data=data)
-    )
-
-
-def spec_of_trace(
-    trace: Any,
-    *,
-    nodes: Any = None,
-    policy: Any = None,
-    seed: int = 42,
-    replay: Mapping[str, Any] | None = None,
-    cluster: Mapping[str, Any] | None = None,
-    data: Path | str | None = None,
-    caller: str = "start_trace",
-) -> RunSpec:
-    """Build the run specification for :func:`start_trace`; errors name the ``caller``."""
     inputs = Inputs()
     fragments = {
         "policy": inputs.policy(policy),
@@ -457,4 +440,4 @@ def spec_of_trace(
     if isinstance(replicates := fragments["trace"].get("replicates"), dict) and not replicates.get("draws"):
         # There is no report to measure a window of the whole replay, so the seed's window is all that runs.
         fragments["trace"]["replicates"] = {"separate": True, **replicates}
-    return spec_of_fragments(fragments, seed, Path(caller), data)
+    return RunSession(spec_of_fragments(fragments, seed, Path("start_trace"), data))

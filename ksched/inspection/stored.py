@@ -28,11 +28,6 @@ _HELD = "the points of the best nodes and the number of nodes rejected for each 
 _HELD_OF_EXTERNAL = "the chosen node or the reasons in the pod's status, but neither scores nor feasible nodes"
 
 
-def decision_row(run: RecordedRun, number: int) -> TableRow:
-    """Read one row of the ``decisions`` table."""
-    return run.rows("decisions", equals("seq", number))[0]
-
-
 def candidates(row: TableRow) -> tuple[Candidate, ...]:
     """Return the best nodes of a stored decision."""
     return tuple(Candidate(each["node"], each["total"], dict(each["scores"])) for each in row["top"])

@@ -26,12 +26,8 @@ _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """Domains of node-state taints, which a new node does not inherit."""
 
 
-def another_node(framework: Framework, pod: PodView, names: Iterable[str]) -> dict[str, tuple[Obstacle, ...]]:
-    """Return the obstacles on a temporary copy of each node that runs only its DaemonSet and static pods."""
-    return {name: _obstacles(framework, pod, name) for name in names}
-
-
 def _obstacles(framework: Framework, pod: PodView, name: str) -> tuple[Obstacle, ...]:
+    """Return the obstacles on a temporary copy of a node that runs only its DaemonSet and static pods."""
     table, objects = framework.table, framework.objects
     original = table.nodes[table.index[name]]
     copy = f"{name}-copy"
@@ -150,7 +146,7 @@ def _explain_unbound(
         )
     if explanation.decision.node is None:
         nodes = dict.fromkeys((*fit_on, *explanation.nearest))
-        explanation = replace(explanation, another_node=another_node(framework, pod, nodes))
+        explanation = replace(explanation, another_node={name: _obstacles(framework, pod, name) for name in nodes})
     stateful_set = target.workload if isinstance(target.workload, StatefulSet) else None
     return replace(
         explanation,

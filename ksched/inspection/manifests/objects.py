@@ -28,6 +28,7 @@ from ksched.tables import NodeTable, PodView
 
 K = TypeVar("K", bound=KubeObject)
 
+_PENDING, _NO_NODE, _OUT_OF_RANGE = "pending", "the node is not in the manifests", "their requests are out of range"
 _MINOR = re.compile(r"v?1\.(\d+)")
 
 
@@ -119,9 +120,7 @@ class Manifests:
         return table
 
     def _fill(self, table: NodeTable, features: Features, without: frozenset[str]) -> None:
-        pending: list[str] = []
-        astray: list[str] = []
-        odd: list[str] = []
+        left_out: dict[str, list[str]] = {_PENDING: [], _NO_NODE: [], _OUT_OF_RANGE: []}
         seen: dict[str, str] = {}
         for pod in self.every(Pod):
             if pod.key in without or pod.status.phase in FINISHED:
@@ -130,9 +129,9 @@ class Manifests:
             if seen.setdefault(uid, pod.key) != pod.key:
                 raise InputError(f"pods {seen[uid]} and {pod.key} have the same metadata.uid {uid!r}")
             if not pod.spec.node_name:
-                pending.append(pod.key)
+                left_out[_PENDING].append(pod.key)
             elif pod.spec.node_name not in table.index:
-                astray.append(pod.key)
+                left_out[_NO_NODE].append(pod.key)
             else:
                 try:
                     view = PodView(self.admitted(pod, features))
@@ -140,12 +139,8 @@ class Manifests:
                         raise InputError("requests out of range")
                     table.add_pod(view, pod.spec.node_name)
                 except InputError:
-                    odd.append(pod.key)
-        for keys, why in (
-            (pending, "pending"),
-            (astray, "the node is not in the manifests"),
-            (odd, "their requests are out of range"),
-        ):
+                    left_out[_OUT_OF_RANGE].append(pod.key)
+        for why, keys in left_out.items():
             if keys:
                 self.notes.append(f"{count(len(keys), 'pod')} left out because {why}: {first(sorted(keys))}")
 

@@ -229,15 +229,9 @@ def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload
     if len(nodes) == lacking:
         yield f"{have}; there is capacity for the other {lacking}"
     else:
-        where = ", ".join(f"{number} on {node}" for node, number in Counter(nodes).items())
-        places = f" ({first(where.split(', '))})" if nodes else ""
+        where = [f"{number} on {node}" for node, number in Counter(nodes).items()]
+        places = f" ({first(where)})" if nodes else ""
         yield f"{have}; there is capacity for {len(nodes)} more{places}, then {message}"
-
-
-def missing_replicas(given: Manifests, workload: KubeObject) -> int:
-    """Return how many pods a workload has yet to create."""
-    wanted = _wanted(workload)
-    return wanted - sum(1 for _ in _own(given, workload)) if wanted else 0
 
 
 def _wanted(workload: KubeObject) -> int | None:
@@ -303,5 +297,6 @@ def _others(given: Manifests, target: Target, pod: PodView) -> Iterator[PodView]
         if is_member and other.status.phase not in FINISHED and other.key not in (pod.key, *target.instead_of):
             is_alike = other.spec.containers == pod.spec.containers and not other.spec.node_name
             yield PodView(other.replaced(spec=pod.spec) if is_alike else other)
-    for index in range(1, 0 if target.workload is None else missing_replicas(given, target.workload)):
-        yield PodView(pod.pod.replaced(metadata=pod.pod.metadata.replaced(name=f"{pod.name}+{index}", uid=None)))
+    if target.workload is not None and (wanted := _wanted(target.workload)):
+        for index in range(1, wanted - len(list(_own(given, target.workload)))):
+            yield PodView(pod.pod.replaced(metadata=pod.pod.metadata.replaced(name=f"{pod.name}+{index}", uid=None)))

@@ -10,7 +10,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
 from ksched.framework.configure import registry, snapshots
-from ksched.inspection.session import spec_of_trace
+from ksched.inspection.session import start_trace
 
 JOBS = pd.DataFrame({"job": ["a", "b", "c"], "submit": [0, 1, 2], "cpu": [2, 2, 4], "mem_gb": 1, "run": [100, 100, 10]})
 NODES = pd.DataFrame({"name": ["n0", "n1"], "cpu": 4, "mem_gb": 16})
@@ -124,7 +124,7 @@ def test_each_run_gets_its_own_copy_of_an_instance():
     [({}, {"BestFit": 1, "NodeResourcesFit": 1}), ({"score": {"FreeMemory": 3}}, {"BestFit": 1, "FreeMemory": 3})],
 )
 def test_a_plugin_list_enables_every_extension_point(fragment, weights):
-    spec = spec_of_trace(JOBS, policy={"plugins": ["Fifo", "BestFit"], **fragment})
+    spec = start_trace(JOBS, policy={"plugins": ["Fifo", "BestFit"], **fragment}).spec
     points = spec.scheduler.load().profiles[0].points
     assert [entry.plugin.name for entry in points["jobs"]] == ["Fifo"]
     assert {entry.plugin.name: entry.weight for entry in points["score"]}.items() >= weights.items()
