@@ -20,11 +20,10 @@ from unittest import mock
 import numpy as np
 
 from ksched.contract import clusters
-from ksched.contract.probe import NOW, SEED, Answer, CachedColumns, Probe, TakesTooLong, Watchdog, planned, waiting
+from ksched.contract.probe import NOW, Answer, CachedColumns, Probe, TakesTooLong, Watchdog, fitting, planned, waiting
 from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.mistakes import line_of, wrong_answer
 from ksched.framework.protocols import has_method
@@ -138,7 +137,7 @@ Clause = Callable[[Subject], Iterator[str]]
 def answers(subject: Subject) -> Iterator[str]:
     """Every extension point returns what the contract allows, on any cluster."""
     probe, questions = subject.probe(), list(subject.questions())
-    with Watchdog.watching() as watchdog:
+    with Watchdog() as watchdog:
         for _, table, pod in questions:
             watchdog.next()
             try:
@@ -158,12 +157,9 @@ def in_range(subject: Subject) -> Iterator[str]:
             continue
         for score in (answer.raw or {}).values():
             fractions, largest = fractions or 0 < score < 1, max(largest, score)
-        view = NodeView(table)
-        passes = np.array([not (answer.filter or {}).get(name) for name in view.names.tolist()], dtype=np.bool_)
-        for resource, amount in {**pod.requests, "pods": 1}.items():
-            passes &= (view.free(resource) >= amount) | (amount == 0)
+        passes = np.array([not (answer.filter or {}).get(name) for name in table.names().tolist()], dtype=np.bool_)
         try:
-            probe.normalized(table, pod, np.flatnonzero(passes))
+            probe.normalized(table, pod, np.flatnonzero(passes & fitting(table, pod)))
         except KschedError as error:
             yield _without_hint(error)
     if fractions and largest <= 1 and not probe.has("normalize_score") and not hasattr(probe.plugin, "normalizer"):
@@ -353,9 +349,7 @@ def reserve_returns(subject: Subject) -> Iterator[str]:
     """Reserve and Permit return None or a Status; Unreserve may be called twice."""
     probe = subject.probe()
     for _, table, pod in subject.questions():
-        cycle = Cycle(table, pod, now=NOW, seed=SEED)
-        cycle.plugin = probe.plugin.name
-        name = str(table.names()[0])
+        cycle, name = probe.cycle(table, pod), str(table.names()[0])
         for method in ("reserve", "permit", "unreserve", "unreserve"):
             if not probe.has(method):
                 continue
@@ -458,7 +452,7 @@ def job_plans(subject: Subject) -> Iterator[str]:
     from ksched.contract.job_policies import job_decisions  # it imports the whole simulator
 
     try:
-        with Watchdog.watching() as watchdog:
+        with Watchdog() as watchdog:
             first = job_decisions(subject.found, subject.args, watchdog.next)
         with _shifted_clocks():
             second = job_decisions(subject.found, subject.args)

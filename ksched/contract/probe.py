@@ -9,8 +9,7 @@ import ctypes
 import math
 import threading
 import time
-from collections.abc import Hashable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -80,16 +79,19 @@ class Probe:
         if self.node_local:
             name = self.plugin.name
             return CallArgs(NodeLocalCycle(name), NodeLocalPod(pod, name, dict(pod.labels)))
+        return CallArgs(self.cycle(table, pod), pod)
+
+    def cycle(self, table: NodeTable, pod: PodView) -> Cycle:
+        """Return a new cycle with access to the whole cluster."""
         cycle = Cycle(table, pod, now=NOW, seed=SEED, objects=self.objects)
         cycle.plugin = self.plugin.name
-        return CallArgs(cycle, pod)
+        return cycle
 
     @np.errstate(divide="ignore", invalid="ignore")  # non-finite scores are reported by validation
     def answer(self, table: NodeTable, pod: PodView, rows: IntArray | None = None) -> Answer:
         """Run PreFilter, Filter, PreScore and Score over ``rows`` (None: all nodes)."""
         args = self.args(table, pod)
-        answer = Answer()
-        answer.pre_filter = self.pre_filter(args)
+        answer = Answer(self.pre_filter(args))
         view = NodeView(table, rows)
         passing = np.ones(len(view), dtype=np.bool_)
         if answer.pre_filter is not None and answer.pre_filter.status is not None:
@@ -228,24 +230,24 @@ def _comparable(raw: AnyArray) -> list[int | float]:
     return [math.nan if score != score else score for score in raw.tolist()]
 
 
+def fitting(table: NodeTable, pod: PodView) -> BoolArray:
+    """Return the nodes that have enough free resources for a pod."""
+    nodes = NodeView(table)
+    passes = nodes.free("pods") > 0
+    for resource, amount in pod.requests.items():
+        passes &= (nodes.free(resource) >= amount) | (amount == 0)
+    return passes
+
+
 def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
     """Build a batch in which a pod fits every node with enough free resources."""
-
-    def fitting(pod: PodView) -> BoolArray:
-        nodes = NodeView(table)
-        passes = nodes.free("pods") > 0
-        for resource, amount in pod.requests.items():
-            passes &= (nodes.free(resource) >= amount) | (amount == 0)
-        return passes
-
-    return Batch([("active", QueuedPod(pod, NOW)) for pod in pods], NOW, fitting)
+    return Batch([("active", QueuedPod(pod, NOW)) for pod in pods], NOW, lambda pod: fitting(table, pod))
 
 
 @np.errstate(divide="ignore", invalid="ignore")
 def planned(plugin: Any, table: NodeTable, pods: Batch) -> list[int]:
     """Run Place and return the planned rows; raise PluginError for an invalid plan."""
-    cycle = Cycle(table, pods[0], now=NOW, seed=SEED)
-    cycle.plugin = plugin.name
+    cycle = Probe(plugin).cycle(table, pods[0])
     return checked_rows(plugin, call_plugin(plugin, "place", cycle, pods, NodeView(table)), len(pods), table.n)
 
 
@@ -261,7 +263,7 @@ class TakesTooLong(Exception):
 
 
 class Watchdog:
-    """A watchdog that detects endless loops in successive plugin calls."""
+    """A context that raises :class:`TakesTooLong` in its thread if one of successive plugin calls does not end."""
 
     def __init__(self) -> None:
         self.begun = time.monotonic()
@@ -277,14 +279,9 @@ class Watchdog:
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(TakesTooLong))
                 return
 
-    @classmethod
-    @contextmanager
-    def watching(cls) -> Iterator[Watchdog]:
-        """Raise :class:`TakesTooLong` in this thread if one call inside takes too long."""
-        watchdog = cls()
-        watcher = threading.Thread(target=watchdog._watch, args=(threading.get_ident(),), daemon=True)
-        watcher.start()
-        try:
-            yield watchdog
-        finally:
-            watchdog._done.set()
+    def __enter__(self) -> Watchdog:
+        threading.Thread(target=self._watch, args=(threading.get_ident(),), daemon=True).start()
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self._done.set()

@@ -53,11 +53,10 @@ def kept_state(plugin: Any) -> dict[str, Any]:
     kept = {f"self.{key}": frozen(value) for key, value in _attributes(plugin)}
     for cls in type(plugin).__mro__[:-1]:
         for key, value in vars(cls).items():
-            if not key.startswith("__") and not isinstance(value, (FunctionType, property)):
-                kept[f"{cls.__name__}.{key}"] = frozen(value)
-        for key, value in vars(cls).items():
             if isinstance(value, FunctionType):
                 kept.update(_function_state(value, f"{cls.__name__}.{key}", set()))
+            elif not key.startswith("__") and not isinstance(value, property):
+                kept[f"{cls.__name__}.{key}"] = frozen(value)
     return kept
 
 
