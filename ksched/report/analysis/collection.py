@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.accounting.arrays import Bools
 from ksched.errors import PluginError
 from ksched.report.analysis.batches import Sizes, replay_batching
 from ksched.report.analysis.diagnosis import (
@@ -19,12 +19,12 @@ from ksched.report.analysis.diagnosis import (
     WorkloadProfile,
     fingerprint,
     last_nodes,
-    moved_share,
     placed_nothing,
     workload_profile,
 )
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.analysis.work import Work, WorkMeter
+from ksched.report.data.job_classes import Rows
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
 from ksched.report.data.windows import ALL_WINDOWS
@@ -34,9 +34,6 @@ from ksched.report.statistics.batch_means import Batching
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
-Rows = npt.NDArray[np.intp]
-Bools = npt.NDArray[np.bool_]
-
 
 RETAINED_PODS = 200_000
 """Pods of the runs whose tables stay in memory for the charts."""
@@ -200,12 +197,12 @@ def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, An
     workload, pair, policy = key
     mine, theirs = _aligned(tables.replicas, reference.replicas)
     here, there = (
-        side.replicas.assign(
-            node=last_nodes(side), scheduled=was_placed(side), finished=side.replicas["state"] == states.COMPLETED
-        )
+        side.replicas.assign(scheduled=was_placed(side), finished=side.replicas["state"] == states.COMPLETED)
         for side in (tables, reference)
     )
-    common, moved = moved_share(here.iloc[mine], there.iloc[theirs])
+    own, base = last_nodes(tables)[mine], last_nodes(reference)[theirs]
+    placed = pd.notna(own) & pd.notna(base)
+    common, moved = int(placed.sum()), int((own[placed] != base[placed]).sum())
     row: dict[str, Any] = {"policy": policy, "workload": workload, "seed": pair, "common": common, "moved": moved}
     for word in ("scheduled", "finished"):
         both = (here[word].to_numpy()[mine] & there[word].to_numpy()[theirs]).sum()

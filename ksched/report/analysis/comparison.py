@@ -52,6 +52,7 @@ SIGNIFICANT = 0.05
 SKEWED = 1.0
 """Skewness (of at least SKEWED_FROM differences) from which a note warns that the t interval is too narrow."""
 SKEWED_FROM = 5
+WITHOUT_SPREAD = (statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE)
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"
 """The verdict on a significant difference that favours the side that did less work."""
@@ -566,7 +567,7 @@ def _notes(
 
 
 def _verdict(row: Mapping[str, Any]) -> str:
-    if row["diff"] == 0 and (row["note"].startswith((statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE))):
+    if row["diff"] == 0 and row["note"].startswith(WITHOUT_SPREAD):
         return "equal"
     if math.isnan(row["p_holm"]):
         return "untested" if math.isnan(row["p"]) else "exploratory"

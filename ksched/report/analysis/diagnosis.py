@@ -77,13 +77,6 @@ def seed_variation(prints: Sequence[Fingerprint]) -> list[str]:
     return [words for name, words in _ASPECTS.items() if name in varied]
 
 
-def moved_share(pods: pd.DataFrame, reference: pd.DataFrame) -> tuple[int, int]:
-    """Return (pods placed in both runs, of these on different nodes); the rows of the two frames match."""
-    own, base = pods["node"].astype("object").to_numpy(), reference["node"].astype("object").to_numpy()
-    both = ~(pd.isna(own) | pd.isna(base))
-    return int(both.sum()), int((own[both] != base[both]).sum())
-
-
 STILL_COMPARED = (
     "scheduled_pods",
     "unscheduled_pods",

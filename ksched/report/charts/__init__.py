@@ -45,7 +45,8 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
     faults = curves.collect_marks(comparison, workload)
-    figures += curves.queue_length(comparison, workload)
+    pending = series.queue_length(comparison, workload)
+    figures += curves.time_figures(comparison, workload, pending, "queue_length", "Queue length over time")
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
             figures.append(curves.progress(comparison, lines, measure, timed, faults))

@@ -69,12 +69,6 @@ def progress(
     return Figure(measure, f"{title} {'over time' if timed else 'by arrived demand'}", caption, spec)
 
 
-def queue_length(comparison: Comparison, workload: str) -> list[Figure]:
-    """Draw the number of pending pods over time; nothing for a replay without times."""
-    frame = series.queue_length(comparison, workload)
-    return time_figures(comparison, workload, frame, "queue_length", "Queue length over time")
-
-
 def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
     """Crop the curves to just before policies diverge for good by 0.3% of capacity, unless that is early or never."""
     by_x = frame.groupby("x")[measure]

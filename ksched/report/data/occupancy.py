@@ -6,10 +6,9 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.accounting.arrays import Ints
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import RunTables, once_a_run
-
-Ints = npt.NDArray[np.int64]
 
 REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
 """Resource -> the column of ``pods``, ``replicas`` and ``jobs`` that requests it."""

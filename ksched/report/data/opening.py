@@ -47,7 +47,8 @@ def open_results(directory: Path | str) -> Results:
     cells = _cells(plan)
     finished = [
         select_window(_run(runs_directory / run_id, facts[run_id], axes, experiment))
-        for run_id, axes in _finished_cells(facts, cells)
+        for run_id, axes in cells or ((name, {k: str(v) for k, v in facts[name]["axes"].items()}) for name in facts)
+        if run_id in facts
     ]
     failed = _failed(folders, facts, cells)
     if not finished:
@@ -161,14 +162,6 @@ def _cells(plan: Mapping[str, Any]) -> list[tuple[str, dict[str, str]]]:
         for run in plan.get("runs", ())
         for cell in run.get("cells") or [run["axes"]]
     ]
-
-
-def _finished_cells(
-    facts: Mapping[str, Mapping[str, Any]], cells: Sequence[tuple[str, dict[str, str]]]
-) -> list[tuple[str, dict[str, str]]]:
-    if cells:
-        return [(run_id, axes) for run_id, axes in cells if run_id in facts]
-    return [(run_id, {k: str(v) for k, v in facts[run_id]["axes"].items()}) for run_id in facts]
 
 
 def _run(folder: Path, facts: Mapping[str, Any], axes: Mapping[str, str], experiment: Mapping[str, Any]) -> Run:

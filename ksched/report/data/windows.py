@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 import pyarrow as pa
-import pyarrow.compute as pc
+
+from ksched.accounting.arrays import Floats, positions, take
 
 if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run
@@ -73,18 +73,14 @@ def _asks_for_separate(fragment: object) -> bool:
     return any(map(_asks_for_separate, fragment.values()))
 
 
-def row_times(run: Run, table: pa.Table) -> npt.NDArray[np.float64]:
+def row_times(run: Run, table: pa.Table) -> Floats:
     """Return the time that assigns each row to a window: its ``t_us``, or when its job or workload was submitted."""
     if "t_us" in table.column_names:
         times = table["t_us"]
     else:
         jobs, replicas = run.arrow("jobs", ["job", "t_submit_us"]), run.arrow("replicas", ["workload", "job"])
         has_job = "job" in table.column_names
-        names = table["job"] if has_job else _look_up(table["workload"], replicas["workload"], replicas["job"])
-        times = _look_up(names, jobs["job"], jobs["t_submit_us"])
+        names = table["job"] if has_job else take(replicas["job"], positions(table["workload"], replicas["workload"]))
+        times = take(jobs["t_submit_us"], positions(names, jobs["job"]))
     # What belongs to no submitted job, such as a pod of a DaemonSet, is there from the start.
     return np.asarray(times.fill_null(0).to_numpy(), dtype=np.float64)
-
-
-def _look_up(names: Any, keys: Any, values: Any) -> Any:
-    return values.take(pc.index_in(names.cast(pa.large_string()), keys.cast(pa.large_string())))

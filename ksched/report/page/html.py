@@ -110,7 +110,7 @@ def render(
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
         failed=comparison.results.failed,
-        runs=[_run_row(run) for run in comparison.results.finished],
+        runs=[[run.run_id, *map("=".join, run.axes.items())] for run in comparison.results.finished],
         provenance=_provenance(comparison),
         tested=summary.tested_text(comparison),
         themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),
@@ -262,10 +262,6 @@ def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: boo
             parts = f"{score['normalized']} × {score['weight']}"
             cells.append(Cell(f"{score['points']:,}", parts, hint=f"raw score {score['raw']:g}"))
     return [*cells, Cell(f"{verdict['total']:,}", "chosen" if chosen else "", "chosen" if chosen else "")]
-
-
-def _run_row(run: Run) -> list[str]:
-    return [run.run_id, *(f"{name}={value}" for name, value in run.axes.items())]
 
 
 def _provenance(comparison: Comparison) -> list[tuple[str, str]]:

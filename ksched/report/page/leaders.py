@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.comparison import SIGNIFICANT, WITHOUT_SPREAD, Comparison
 from ksched.report.analysis.estimates import Estimate
 from ksched.report.page.headlines import Column, cell, column_scale
 from ksched.report.page.terms import clause
@@ -67,12 +67,13 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     best = max(eligible, key=gains.__getitem__)
     excluded = tuple(policy for policy in gains if policy not in eligible and gains[policy] >= gains[best])
     others = [policy for policy in eligible if policy != best]
-    found = {policy: _difference(differences[best], differences[policy], f"{best}\0{policy}") for policy in others}
+    pairs = {p: statistics.matched(differences[best], differences[p]) for p in others}
+    found = {p: statistics.paired_difference(*pairs[p], key=f"leaders\0{best}\0{p}") for p in others}
     is_replay = workload in comparison.continuous
     if is_replay:
         equal = tuple(p for p in others if gains[p] == gains[best])
     else:
-        equal = tuple(p for p in others if found[p].n and found[p].difference == 0 and _without_spread(found[p]))
+        equal = tuple(p for p in others if found[p].difference == 0 and found[p].note.startswith(WITHOUT_SPREAD))
     rest = [p for p in others if p not in equal]
     unadjusted = {p: _p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest}
     p_values = statistics.holm(list(unadjusted.values()))
@@ -94,14 +95,6 @@ def _p_of_batches(mine: Estimate | None, other: Estimate | None) -> float:
 
 def _defined(differences: dict[str, float]) -> dict[str, float]:
     return {seed: diff for seed, diff in differences.items() if not math.isnan(diff)}
-
-
-def _difference(mine: dict[str, float], other: dict[str, float], key: str) -> statistics.PairedDifference:
-    return statistics.paired_difference(*statistics.matched(mine, other), key=f"leaders\0{key}")
-
-
-def _without_spread(found: statistics.PairedDifference) -> bool:
-    return found.note.startswith((statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE))
 
 
 def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:

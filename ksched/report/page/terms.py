@@ -66,7 +66,7 @@ def name_of(metric: str, title: str, part: str) -> str:
     """Name a metric in a sentence: "mean job wait", "CPU load imbalance"."""
     for terms in (TERMS, *(getattr(module, "TERMS", {}) for module in features.modules("report"))):
         if metric in terms:
-            return str(terms[metric].format(part=_part(part)))
+            return str(terms[metric].format(part=RESOURCE_NAMES.get(part, part)))
     return noun(title, part)
 
 
@@ -108,13 +108,9 @@ def row_name(row: Mapping[str, Any]) -> str:
     return name_of(str(row["metric"]), str(row["title"]), str(row["part"]))
 
 
-def _part(part: str) -> str:
-    return RESOURCE_NAMES.get(part, part)
-
-
 def noun(title: str, part: str) -> str:
     """Phrase a title as a noun in a sentence: "Imbalance, mean: CPU" becomes "mean imbalance of CPU"."""
-    name = _part(part)
+    name = RESOURCE_NAMES.get(part, part)
     plain = title.removesuffix(f": {name}") if part else title
     first, comma, kind = plain.partition(", ")
     first = first if first[:2].isupper() else first[:1].lower() + first[1:]

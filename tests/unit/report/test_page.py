@@ -235,7 +235,7 @@ def test_an_inflated_replay_is_drawn_over_arrived_demand(found_inflated: Compari
     assert set(drawn["resource"]) == {"CPU", "Memory"}
     assert drawn.loc[drawn["resource"] == "CPU", "x"].max() == pytest.approx(130, rel=1e-3)
     assert [f.name for f in charts.all_figures(comparison)[""]] == ["matrix", "differences", "load"]
-    assert times.figures(comparison, "busy") == []
+    assert times.times_section(comparison, "busy").figures == []
 
 
 def test_many_workloads_become_a_matrix_and_folded_sections(found_inflated: Comparison) -> None:

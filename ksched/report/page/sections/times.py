@@ -22,11 +22,6 @@ from ksched.report.views.series import points
 
 def times_section(comparison: Comparison, workload: str) -> Section:
     """Compare the distributions of waiting and completion times in timed replays."""
-    return Section("Distributions of wait and JCT", figures=figures(comparison, workload))
-
-
-def figures(comparison: Comparison, workload: str) -> list[Figure]:
-    """Draw the cumulative curves that have data."""
     drawn = []
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
@@ -36,7 +31,7 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
     if len(done := _distribution(comparison, workload, _jcts)):
         caption = "The curve ends below 100% if some jobs did not complete, as services never do."
         drawn.append(Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0)))
-    return drawn
+    return Section("Distributions of wait and JCT", figures=drawn)
 
 
 def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
