@@ -39,8 +39,7 @@ def check(
     args: Annotated[str, typer.Option(metavar="JSON", help="The plugin's arguments, as in pluginConfig.")] = "{}",
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
-    from ksched.contract.check import plugin_checks, plugin_warnings, raise_violations
-    from ksched.contract.warnings import cost_notes, printing
+    from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
     from ksched.framework.configure import registry
 
     found = registry.find(plugin, base=Path.cwd())
@@ -126,8 +125,7 @@ def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console
 
 def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) -> None:
     """Print one plugin's contract violations; raise PluginContractError if it hangs."""
-    from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, raise_violations
-    from ksched.contract.warnings import printing
+    from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, printing, raise_violations
 
     try:
         checks = plugin_checks(plugin.cls, args)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -12,7 +12,6 @@ import pandas as pd
 from ksched.accounting import states
 from ksched.accounting.arrays import Bools
 from ksched.errors import PluginError
-from ksched.report.analysis.batches import Sizes, replay_batching
 from ksched.report.analysis.diagnosis import (
     Fingerprint,
     Refusals,
@@ -24,13 +23,13 @@ from ksched.report.analysis.diagnosis import (
 )
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.analysis.work import Work, WorkMeter
-from ksched.report.data.job_classes import Rows
+from ksched.report.data.job_classes import Rows, seconds
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
-from ksched.report.statistics.batch_means import Batching
+from ksched.report.statistics.batch_means import Batching, backlog, batching, fewer
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
@@ -39,6 +38,14 @@ RETAINED_PODS = 200_000
 """Pods of the runs whose tables stay in memory for the charts."""
 _RUN_OVERHEAD = 1000
 """Memory of a run's other tables, counted in pods."""
+
+
+class Sizes(NamedTuple):
+    """What a window's mean may be taken over."""
+
+    jobs: int
+    replicas: int
+    duration_us: int
 
 
 @dataclass
@@ -99,7 +106,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                             collected.overlap.append(_overlap(key, tables, references[pair]))
                 if workload in grid.continuous:
                     windows = [cells[policy] for _, cells in grid.of(workload)]
-                    collected.batching[policy, workload] = replay_batching(stored, windows)
+                    collected.batching[policy, workload] = _replay_batching(stored, windows)
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
@@ -252,3 +259,21 @@ def _jobs_with(tables: RunTables, column: str) -> pd.Series[Any]:
     if column not in tables.pods:
         return names[tables.job_records[column].notna()]
     return names[~is_among(names, tables.replicas["job"][~_replicas_with(tables, column)])]
+
+
+def _replay_batching(run: RunTables, windows: Sequence[Run]) -> tuple[Batching, Batching]:
+    """Choose the batches of one replay.
+
+    Returns:
+        Those for means over jobs, whose windows are linked by waiting jobs, and those for other metrics, whose
+        windows are also linked by running jobs.
+    """
+    jobs = run.replay.job_records.dropna(subset=["t_submit_us"]).sort_values("t_submit_us", kind="stable")
+    arrivals = seconds(jobs["t_submit_us"])
+    edges = sorted(window.replicate["measure_from_us"] for window in windows)
+    firsts = np.searchsorted(arrivals, np.array([*edges, max(one.replicate["measure_to_us"] for one in windows)]) / 1e6)
+    stays = (jobs["wait_s"].to_numpy(dtype="float64", na_value=np.nan), seconds(jobs["t_end_us"]) - arrivals)
+    started = jobs["t_start_us"].notna().to_numpy()  # jobs that fit no node pile up, but delay no other
+    series = (backlog(arrivals, np.where(started, np.nan_to_num(stay, nan=np.inf), 0.0)) for stay in stays)
+    waiting, present = (batching(one[firsts[0] : firsts[-1]], firsts[:-1] + 0.0) for one in series)
+    return waiting, fewer(waiting, present)

@@ -3,19 +3,60 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 import numpy as np
 
 from ksched.report import statistics
-from ksched.report.analysis import batches
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
-from ksched.report.statistics.batch_means import Batching, merged
+from ksched.report.statistics.batch_means import fewer, merged
 from ksched.report.statistics.intervals import widened_interval, widened_relative_interval
 from ksched.report.statistics.samples import Floats, differences
+
+GROWING = "the backlog grows, so there is no steady state"
+CORRELATED = "the backlog changes too slowly for the windows to be independent"
+NOT_A_MEAN = "it is not a mean or total over windows"
+NOT_OVERALL = "the whole replay does not confirm it"
+REASONS = (GROWING, CORRELATED, NOT_A_MEAN, NOT_OVERALL)
+"""Why a difference between continuous replays has no interval. A row's note begins with the reason."""
+_TOLERANCE = 1e-6
+
+
+class Contributions(NamedTuple):
+    """Each window's contribution to a pooled value, in order of time and scaled so that their mean is that value."""
+
+    values: Floats
+    baseline: Floats
+    is_per_job: bool
+
+
+def contributions(windows: Floats, pooled: Floats, weights: Sequence[tuple[Floats, bool]]) -> Contributions | None:
+    """Split the pooled values of a policy and its baseline among their windows.
+
+    A metric does not declare how it pools, so each weighting is checked against the value on the pooled jobs.
+
+    Args:
+        windows: A row per window: the policy's value and the baseline's.
+        pooled: Their values over all windows.
+        weights: Candidate weights, shaped like ``windows``, and whether they count jobs or pods.
+
+    Returns:
+        The contributions, or None if the metric is neither a total nor a mean with one of these weights.
+    """
+    known = np.nan_to_num(windows)
+    if np.allclose(known, pooled, rtol=1e-12, atol=0):  # a figure of the whole run, which ignores windows
+        return None
+    candidates = [(weight / np.maximum(weight.sum(axis=0), 1), is_per_job) for weight, is_per_job in weights]
+    for shares, is_per_job in [*candidates, (np.ones_like(known), False)]:
+        parts = known * shares
+        if np.allclose(parts.sum(axis=0), pooled, rtol=_TOLERANCE, atol=0):
+            return Contributions(len(parts) * parts[:, 0], len(parts) * parts[:, 1], is_per_job)
+    return None
 
 
 @dataclass(frozen=True)
@@ -106,7 +147,7 @@ def of_replay(
     if is_confirmed or not found.difference or found.low <= 0 <= found.high:
         return estimate
     measured = _exact(grid, collected, metric, part, (workload, ALL_WINDOWS, policy))
-    return replace(measured, found=replace(measured.found, n=found.n, note=batches.NOT_OVERALL), whole=estimate.whole)
+    return replace(measured, found=replace(measured.found, n=found.n, note=NOT_OVERALL), whole=estimate.whole)
 
 
 def _exact(grid: Grid, collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str]) -> Estimate:
@@ -137,13 +178,13 @@ def _of_windows(
 
     if not measured.found.difference and not differences(known[:, 0], known[:, 1]).any():
         return untested(statistics.TIED)
-    parts = batches.contributions(windows, pooled, _weights(collected, metric, cell, grid.baseline, pairs))
+    parts = contributions(windows, pooled, _weights(collected, metric, cell, grid.baseline, pairs))
     if parts is None:
-        return untested(batches.NOT_A_MEAN)
+        return untested(NOT_A_MEAN)
     sides = (collected.batching[side, workload][not parts.is_per_job] for side in (policy, grid.baseline))
-    batching: Batching = batches.fewer(*sides)
+    batching = fewer(*sides)
     if not batching.count:
-        return untested(batches.GROWING if batching.growing else batches.CORRELATED)
+        return untested(GROWING if batching.growing else CORRELATED)
     x, y = merged(parts.values, batching.count), merged(parts.baseline, batching.count)
     tested = of_batches(x, y, key=key, bounded=metric.unit == "%", confidence=confidence)
     note = f"{len(pairs)} windows merged into {batching.count} batches" if batching.count < len(pairs) else ""

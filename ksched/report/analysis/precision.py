@@ -16,8 +16,8 @@ from pathlib import Path
 from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
-from ksched.report.analysis.batches import REASONS
 from ksched.report.analysis.comparison import pairs_and_estimates
+from ksched.report.analysis.estimates import REASONS
 from ksched.report.analysis.primary import find_name
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE

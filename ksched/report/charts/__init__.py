@@ -7,10 +7,9 @@ from collections.abc import Mapping
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts import curves, forest, heat_maps, seeds
+from ksched.report.charts import by_policy, curves, heat_maps
 from ksched.report.charts.curves import published_curves
 from ksched.report.charts.figure import Figure, pdf, theme
-from ksched.report.charts.forest import rank_plot
 from ksched.report.charts.sweep import sweeps
 from ksched.report.views import series
 
@@ -31,17 +30,17 @@ def overview_figures(comparison: Comparison, progress: Mapping[str, pd.DataFrame
     return [
         *sweeps(comparison),
         *heat_maps.matrix(comparison),
-        *rank_plot(comparison),
-        *forest.over_workloads(comparison),
+        *by_policy.rank_plot(comparison),
+        *by_policy.over_workloads(comparison),
         *curves.load(comparison, progress),
     ]
 
 
 def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFrame | None = None) -> list[Figure]:
     """Draw the figures of one workload that have data, most informative first."""
-    figures = seeds.by_seed(comparison, workload)
+    figures = by_policy.by_seed(comparison, workload)
     if len(comparison.policies) > 1:
-        figures += forest.over_metrics(comparison, workload)
+        figures += by_policy.over_metrics(comparison, workload)
     timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress
     faults = curves.collect_marks(comparison, workload)
@@ -53,5 +52,5 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     figures += heat_maps.nodes(comparison, workload, faults)
     missed = series.failures(comparison, workload)
     if len(missed) and missed["pods"].sum() > 0:
-        figures.append(seeds.failures(comparison, missed))
+        figures.append(by_policy.failures(comparison, missed))
     return figures

@@ -7,7 +7,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting.arrays import Ints
-from ksched.report.data.job_classes import positions
+from ksched.report.data.job_classes import Floats, positions
 from ksched.report.data.results import RunTables, once_a_run
 
 REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
@@ -153,3 +153,19 @@ def state_series(run: RunTables, measure: str) -> pd.DataFrame:
     """Return the table to read a measure from: the exact states where they exist, otherwise the samples."""
     is_exact = run.run.pending_time_meaningful and measure in ("allocated", "imbalance")
     return cluster_states(run.replay) if is_exact else run.samples
+
+
+def integral(begins: Floats, ends: Floats, amounts: Floats, times: Floats) -> Floats:
+    """Integrate the amounts held by all pods up to each of ``times``."""
+    known = np.isfinite(begins)
+    return _ramps(begins[known], amounts[known], times) - _ramps(ends[known], amounts[known], times)
+
+
+def _ramps(since: Floats, slopes: Floats, times: Floats) -> Floats:
+    """Compute the sum of ramps that begin at ``since`` and rise with ``slopes``."""
+    order = np.argsort(since, kind="stable")
+    since, slopes = since[order], slopes[order]
+    rise = np.concatenate([[0.0], np.cumsum(slopes)])
+    offset = np.concatenate([[0.0], np.cumsum(slopes * since)])
+    started = np.searchsorted(since, times, side="right")
+    return np.asarray(rise[started] * times - offset[started])

@@ -15,8 +15,8 @@ from typing import Any
 
 from ksched import features
 from ksched.report import statistics
-from ksched.report.analysis.batches import REASONS
 from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT
+from ksched.report.analysis.estimates import REASONS
 from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import COUNTED, Scale, capitalised, p_text, row_scale

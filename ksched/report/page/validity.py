@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 import pandas as pd
 
 from ksched.report import statistics
-from ksched.report.analysis.batches import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.estimates import CORRELATED, GROWING, NOT_OVERALL
 from ksched.report.analysis.work import KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES

@@ -76,3 +76,8 @@ def batching(series: Floats, firsts: Floats) -> Batching:
 def merged(contributions: Floats, count: int) -> Floats:
     """Merge adjacent values into ``count`` batches that have the same mean."""
     return np.array([part.sum() * count / len(contributions) for part in np.array_split(contributions, count)])
+
+
+def fewer(one: Batching, other: Batching) -> Batching:
+    """Return the batching that holds for both."""
+    return Batching(min(one.count, other.count), one.growing or other.growing)

@@ -10,9 +10,8 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import end_seconds, seconds
-from ksched.report.data.occupancy import state_series
+from ksched.report.data.occupancy import integral, state_series
 from ksched.report.data.results import RunTables
-from ksched.report.views.shares import integral
 
 MEASURES = ("allocated", "imbalance", "stranded")
 MOST_POINTS = 120

@@ -12,8 +12,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict
 
 from ksched.contract import probe as watchdog
-from ksched.contract.check import plugin_warnings
-from ksched.contract.warnings import printing
+from ksched.contract.check import plugin_warnings, printing
 from ksched.errors import InputError
 from ksched.framework import MinMaxNormalizer, Status
 from ksched.testing import PluginContractError, check_plugin, plugin_checks

@@ -6,7 +6,7 @@ import pytest
 
 import ksched
 from ksched.cli.diff_text import print_diff
-from ksched.contract.warnings import cost_notes
+from ksched.contract.check import cost_notes
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
 from ksched.runs.recording import decision_log

@@ -11,8 +11,7 @@ import pytest
 from ksched.report import all_metrics
 from ksched.report.analysis import collection
 from ksched.report.data.job_classes import CLASSES
-from ksched.report.metrics.fairness import jain
-from ksched.report.views.shares import OTHERS, owner_codes, shares_over_time
+from ksched.report.metrics.fairness import OTHERS, jain, owner_codes, shares_over_time
 
 from .fabricated import small_run
 

@@ -12,8 +12,8 @@ from ksched.cli.app import app
 from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
-from ksched.report.analysis import batches
-from ksched.report.charts.seeds import by_seed
+from ksched.report.analysis import estimates
+from ksched.report.charts.by_policy import by_seed
 from ksched.report.page import summary, validity
 from ksched.report.statistics.batch_means import backlog, batching, correlation_time, merged
 
@@ -67,7 +67,7 @@ def test_a_window_has_its_own_jobs_and_the_backlog_of_the_earlier_ones(overloade
 @pytest.mark.slow
 def test_a_growing_queue_has_no_verdict_and_the_report_says_why(overloaded, tmp_path):
     row = overloaded.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, batches.GROWING)
+    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, estimates.GROWING)
     text = " ".join(repr(overloaded).split())
     assert "no steady state" in text and "not significant" not in text
     assert "2 of 2" in overloaded.report(tmp_path, figures=False).read_text()
@@ -76,7 +76,7 @@ def test_a_growing_queue_has_no_verdict_and_the_report_says_why(overloaded, tmp_
 @pytest.mark.slow
 def test_the_bar_among_the_windows_is_the_value_of_the_table(overloaded, monkeypatch):
     frames = []
-    monkeypatch.setattr("ksched.report.charts.seeds.chart", lambda frame, *_: frames.append(frame) or {})
+    monkeypatch.setattr("ksched.report.charts.by_policy.chart", lambda frame, *_: frames.append(frame) or {})
     by_seed(ksched.compare(overloaded.results, primary=["job_wait_p99"]), "jobs")
     fifo = frames[0].query("policy == 'fifo'")
     assert fifo["mean"].iloc[0] / fifo["value"].min() == pytest.approx(47 / 11, rel=0.02)  # not the mean, 29 / 11
@@ -129,7 +129,7 @@ def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
     whole = "fifo has 48% lower" if "baseline" in keys else "hold has 92% higher"
     assert f"On the whole replay, {whole} mean job wait" in text
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert row["verdict"] == "untested" and row["note"].startswith(f"{batches.NOT_OVERALL}; on the whole replay: ")
+    assert row["verdict"] == "untested" and row["note"].startswith(f"{estimates.NOT_OVERALL}; on the whole replay: ")
 
 
 @pytest.mark.slow
@@ -255,5 +255,5 @@ def test_backlog_and_merging():
 )
 def test_a_metric_is_split_among_windows_only_if_the_parts_add_up(pooled, expected):
     weights = [(np.array([[1.0, 1], [3, 3]]), True)]
-    parts = batches.contributions(np.array([[1.0, 2], [3, 6]]), np.array(pooled), weights)
+    parts = estimates.contributions(np.array([[1.0, 2], [3, 6]]), np.array(pooled), weights)
     assert (parts and tuple(parts.values)) == expected

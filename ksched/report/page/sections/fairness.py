@@ -9,10 +9,10 @@ from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip
 from ksched.report.data.job_classes import CLASSES
+from ksched.report.metrics.fairness import OTHERS, shares_over_time
 from ksched.report.page.numbers import listed, scale, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
 from ksched.report.page.terms import Significance, significance
-from ksched.report.views.shares import OTHERS, shares_over_time
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
 
