@@ -26,14 +26,13 @@ from ksched.cluster.apiserver.deletion import (
     ready_to_remove,
 )
 from ksched.cluster.apiserver.errors import ApiError, Then
-from ksched.cluster.apiserver.eviction import Eviction
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.outages import Outages
 from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Names, Resource, Resources
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.service_allocation import ServiceAllocator
 from ksched.cluster.apiserver.storage import Change, Compactor, DryRun, Sizes, Update, storage_error
-from ksched.cluster.apiserver.subresources import Assignment
+from ksched.cluster.apiserver.subresources import Assignment, Eviction
 from ksched.cluster.clock import Clock
 from ksched.cluster.etcd.errors import EtcdError
 from ksched.cluster.etcd.ops import DeleteIf, IfResponse, PutIf, Range, RangeResponse, prefix_end

@@ -1,18 +1,26 @@
-"""pods/binding: put a pod onto a node."""
+"""The subresources that put a pod onto a node and take it off: pods/binding and pods/eviction."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from ksched.cluster.apiserver import errors
+from ksched.cluster.apiserver.deletion import DeleteOptions, check_delete_preconditions
+from ksched.cluster.apiserver.errors import ApiError, Then
 from ksched.cluster.apiserver.registry import RESOURCES
 from ksched.cluster.apiserver.storage import Sizes
 from ksched.cluster.apiserver.updates import other_uid
 from ksched.cluster.clock import Clock
-from ksched.objects.core.pod import Pod, PodSpec, PodStatus
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.core.pod import POD, Pod, PodSpec, PodStatus
 from ksched.objects.machinery.base import IdentityCache, sparse
-from ksched.objects.machinery.meta import Condition, with_condition
+from ksched.objects.machinery.meta import Condition, condition_of, set_condition, with_condition
+from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.objects.wellknown import DISRUPTION_TARGET, FINISHED, PENDING
+
+if TYPE_CHECKING:
+    from ksched.cluster.apiserver.server import ApiServer
 
 _MOST_KEPT = 1 << 14
 _NODE_NAME_KEY = len(',"nodeName":""')
@@ -97,3 +105,172 @@ def _scheduled(status: PodStatus, now: str) -> PodStatus:
         return last
     conditions = with_condition(status.conditions, _SCHEDULED.replaced(last_transition_time=now))
     return _LAST_SCHEDULED.put(status, status.replaced(conditions=conditions))
+
+
+_CAUSE: Final = "DisruptionBudget"
+_VIOLATES: Final = "Cannot evict pod as it would violate the pod's disruption budget."
+_EVICTING: Final = Condition(
+    type=DISRUPTION_TARGET, status="True", reason="EvictionByEvictionAPI", message="Eviction API: evicting"
+)
+_NONE_ALLOWED: Final = Condition(type="DisruptionAllowed", status="False", reason="InsufficientPods", message="")
+_RETRY_AFTER_S: Final = 10
+_MOST_DISRUPTED: Final = 2000
+"""So many evictions may wait for the disruption controller to notice them."""
+
+
+class Eviction:
+    """Deletes a pod unless a disruption budget keeps it (pkg/registry/core/pod/storage/eviction.go)."""
+
+    def __init__(self, api: ApiServer, namespace: str, name: str, options: DeleteOptions, then: Then) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._name = name
+        self._options = options
+        self._then = then
+
+    def start(self) -> None:
+        """Read the pod, and see who has a say."""
+        self._api.get(Pod, self._namespace, self._name, self._found)
+
+    def _found(self, pod: Pod | None, error: ApiError | None) -> None:
+        if pod is None:
+            self._then(None, error)
+        elif pod.status.phase in FINISHED or pod.metadata.deletion_timestamp is not None:
+            self._remove(self._options, self._then)
+        elif pod.status.phase == PENDING:
+            self._remove_unchanged(pod, self.start)
+        else:
+            self._ask_budgets(pod)
+
+    def _ask_budgets(self, pod: Pod) -> None:
+        every = self._api.lookup.every("poddisruptionbudgets.policy", self._namespace)
+        budgets = [budget for budget in every if _covers(budget, pod)]
+        if len(budgets) > 1:
+            why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+            self._then(None, errors.internal(why))
+        elif not budgets:
+            self._remove(self._options, self._then)
+        elif not _is_ready(pod) and _lets_unready_go(budgets[0]):
+            name = budgets[0].name
+            self._remove_unchanged(pod, lambda: self._then(None, _not_observed(name)))
+        else:
+            take = taking_disruption(self._name, self._api.clock)
+            self._api.patch(PodDisruptionBudget, self._namespace, budgets[0].name, take, "status", None, self._taken)
+
+    def _taken(self, budget: PodDisruptionBudget | None, error: ApiError | None) -> None:
+        if error is None:
+            self._remove(self._options, self._then)
+        else:
+            self._then(None, error)
+
+    def _remove_unchanged(self, pod: Pod, if_changed: Callable[[], object]) -> None:
+        """Delete the pod as it was found: had it become ready meanwhile, a budget might keep it."""
+        if self._options.resource_version is not None:
+            self._remove(self._options, self._then)
+            return
+
+        def removed(result: Any, error: ApiError | None) -> None:
+            if error is not None and error.is_conflict:
+                if_changed()
+            else:
+                self._then(result, error)
+
+        self._remove(self._options._replace(resource_version=pod.metadata.resource_version), removed)
+
+    def _remove(self, options: DeleteOptions, then: Then) -> None:
+        """Tell the pod's controller why it goes, then delete it."""
+
+        def mark(pod: Pod) -> Pod:
+            check_delete_preconditions(POD, pod, options)
+            conditions = set_condition(pod.status.conditions, _EVICTING, self._api.clock.timestamp())
+            return pod.replaced(status=pod.status.replaced(conditions=conditions))
+
+        def marked(pod: Pod | None, error: ApiError | None) -> None:
+            if pod is None:
+                then(None, error)
+                return
+            version = None if options.resource_version is None else pod.metadata.resource_version
+            wanted = options._replace(resource_version=version)
+            self._api.delete(Pod, self._namespace, self._name, wanted, then)
+
+        if self._api.is_dry_run:
+            self._api.delete(Pod, self._namespace, self._name, options, then)
+        else:
+            self._api.patch(Pod, self._namespace, self._name, mark, "status", None, marked)
+
+
+def taking_disruption(pod_name: str, clock: Clock) -> Callable[[PodDisruptionBudget], PodDisruptionBudget]:
+    """Spends one of the disruptions a budget allows, or refuses."""
+
+    def take(budget: PodDisruptionBudget) -> PodDisruptionBudget:
+        status = budget.status
+        if (status.observed_generation or 0) < (budget.metadata.generation or 0):
+            raise _not_observed(budget.name)
+        allowed = status.disruptions_allowed or 0
+        if allowed < 0:
+            raise _forbidden(budget, "pdb disruptions allowed is negative", "pdb disruptions allowed is negative")
+        if len(status.disrupted_pods) > _MOST_DISRUPTED:
+            why = "too many pending evictions not confirmed by PDB controller"
+            unconfirmed = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
+            raise _forbidden(budget, unconfirmed, why)
+        if allowed == 0:
+            raise _too_many(_why_none_is_left(budget))
+        now = clock.timestamp()
+        changes: dict[str, Any] = {
+            "disruptions_allowed": allowed - 1,
+            "disrupted_pods": status.disrupted_pods | {pod_name: now},
+        }
+        if allowed == 1:
+            none_allowed = _NONE_ALLOWED.replaced(observed_generation=status.observed_generation)
+            changes["conditions"] = set_condition(status.conditions, none_allowed, now)
+        return budget.replaced(status=status.replaced(**changes))
+
+    return take
+
+
+def _why_none_is_left(budget: PodDisruptionBudget) -> str:
+    status, subject = budget.status, f"The disruption budget {budget.name}"
+    healthy, desired = status.current_healthy or 0, status.desired_healthy or 0
+    condition = condition_of(status.conditions, "DisruptionAllowed")
+    said = condition.message if condition is not None and condition.status == "False" else None
+    if condition is not None and said and condition.reason == "SyncFailed":
+        return f"{subject} does not allow evicting pods currently because it failed sync: {said}"
+    if healthy <= desired:
+        return f"{subject} needs {desired} healthy pods and has {healthy} currently"
+    if condition is not None and said:
+        return f"{subject} does not allow evicting pods currently ({condition.reason}): {said}"
+    return f"{subject} does not allow evicting pods currently"
+
+
+def _too_many(why: str, retry_after: int | None = None) -> ApiError:
+    details = {"causes": [{"reason": _CAUSE, "message": why}]}
+    return ApiError(429, "TooManyRequests", _VIOLATES, details, retry_after)
+
+
+def _not_observed(budget_name: str) -> ApiError:
+    return _too_many(f"The disruption budget {budget_name} is still being processed by the server.", _RETRY_AFTER_S)
+
+
+def _forbidden(budget: PodDisruptionBudget, message: str, why: str) -> ApiError:
+    error = errors.forbidden("poddisruptionbudget.policy", budget.name, message)
+    cause = f"The disruption budget {budget.name} does not allow evicting pods currently: {why}"
+    error.details = (error.details or {}) | {"causes": [{"reason": _CAUSE, "message": cause}]}
+    return error
+
+
+def _is_ready(pod: Pod) -> bool:
+    condition = condition_of(pod.status.conditions, "Ready")
+    return condition is not None and condition.status == "True"
+
+
+def _covers(budget: PodDisruptionBudget, pod: Pod) -> bool:
+    selector = budget.spec.selector
+    return selector is not None and LabelSelectorMatcher(selector).matches(pod.metadata.labels)
+
+
+def _lets_unready_go(budget: PodDisruptionBudget) -> bool:
+    """A pod that is not ready does not count; by default it goes only while enough others are."""
+    if budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow":
+        return True
+    desired = budget.status.desired_healthy or 0
+    return (budget.status.current_healthy or 0) >= desired > 0

@@ -1,4 +1,4 @@
-"""HorizontalPodAutoscalers (k8s.io/api/autoscaling/v2)."""
+"""HorizontalPodAutoscalers (k8s.io/api/autoscaling/v2), validated as in pkg/apis/autoscaling/validation."""
 
 from typing import Any, Final
 
@@ -9,7 +9,9 @@ from ksched.objects.machinery.base import Int, KubeModel, Many, Str, Struct
 from ksched.objects.machinery.kind import METADATA_CHANGE, RULES, Kind, without_status
 from ksched.objects.machinery.meta import Condition, KubeObject, LabelSelector
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.validation.autoscaling import check_autoscaler, check_autoscaler_status
+from ksched.objects.validation import names
+from ksched.objects.validation.field_errors import FieldErrors
+from ksched.objects.validation.values import check_required
 
 
 class CrossVersionObjectReference(KubeModel):
@@ -147,6 +149,160 @@ def cpu_utilization(percent: int) -> MetricSpec:
 _PERCENT: Final = ScalingPolicy(type="Percent", value=100, period_seconds=15)
 _UP: Final = (ScalingPolicy(type="Pods", value=4, period_seconds=15), _PERCENT)
 _DOWN: Final = (_PERCENT,)
+
+_LONGEST_PERIOD: Final = 1800
+_LONGEST_WINDOW: Final = 3600
+_SOURCES: Final = ("ContainerResource", "External", "Object", "Pods", "Resource")
+_FIELDS: Final = ("object", "external", "pods", "resource", "containerResource")
+"""The source fields of a metric, in upstream's order."""
+
+
+def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -> None:
+    """Validate the spec of an autoscaler."""
+    spec = autoscaler.spec
+    least, most = spec.min_replicas, spec.max_replicas or 0
+    errors.at_least("spec.minReplicas", least, 1)
+    errors.present("spec.maxReplicas", most, "must be set and greater than 0")
+    errors.at_least("spec.maxReplicas", most or None, 1)
+    if least is not None and most < least:
+        errors.invalid("spec.maxReplicas", most, "must be greater than or equal to `minReplicas`")
+    _check_reference(errors, "spec.scaleTargetRef", spec.scale_target_ref)
+    for index, metric in enumerate(spec.metrics):
+        _check_metric(errors, f"spec.metrics[{index}]", metric)
+    if spec.behavior is not None:
+        _check_scaling(errors, "spec.behavior.scaleUp", spec.behavior.scale_up)
+        _check_scaling(errors, "spec.behavior.scaleDown", spec.behavior.scale_down)
+
+
+def check_autoscaler_status(errors: FieldErrors, new: HorizontalPodAutoscaler, old: HorizontalPodAutoscaler) -> None:
+    """Validate the status of an autoscaler."""
+    errors.at_least("status.currentReplicas", new.status.current_replicas, 0)
+    errors.at_least("status.desiredReplicas", new.status.desired_replicas, 0)
+
+
+def _check_reference(errors: FieldErrors, path: str, reference: CrossVersionObjectReference) -> None:
+    for field, value in (("kind", reference.kind), ("name", reference.name)):
+        check_required(errors, f"{path}.{field}", value, names.path_segment)
+    version = reference.api_version or ""
+    if version.count("/") > 1:
+        errors.invalid(f"{path}.apiVersion", version, f"unexpected GroupVersion string: {version}")
+    elif not version.partition("/")[1] or version.startswith("/"):
+        errors.invalid(f"{path}.apiVersion", version, "apiVersion must specify API group")
+
+
+def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
+    """Require exactly the source that ``type`` names."""
+    kind = metric.type or ""
+    errors.present(f"{path}.type", kind, "must specify a metric source type")
+    errors.one_of(f"{path}.type", kind, _SOURCES)
+    sources = (metric.object, metric.external, metric.pods, metric.resource, metric.container_resource)
+    given = {field: source for field, source in zip(_FIELDS, sources, strict=True) if source is not None}
+    if given:
+        field, source = next(iter(given.items()))
+        _CHECKS[field](errors, f"{path}.{field}", source)
+    expected = kind[:1].lower() + kind[1:]
+    if kind not in _SOURCES:
+        errors.unsupported(f"{path}.type", kind, _SOURCES)
+    elif expected not in given:
+        errors.required(f"{path}.{expected}", "must populate information for the given metric source")
+    if len(given) > 1:
+        for field in given:
+            if field != expected:
+                errors.forbidden(f"{path}.{field}", "must populate the given metric source only")
+
+
+def _check_object(errors: FieldErrors, path: str, source: MetricSource) -> None:
+    if source.described_object is not None:
+        _check_reference(errors, f"{path}.describedObject", source.described_object)
+    _check_identifier(errors, path, source.metric)
+    _check_target(errors, f"{path}.target", source.target)
+    if source.target.value is None and source.target.average_value is None:
+        errors.required(f"{path}.target.averageValue", "must set either a target value or averageValue")
+
+
+def _check_external(errors: FieldErrors, path: str, source: MetricSource) -> None:
+    _check_identifier(errors, path, source.metric)
+    _check_target(errors, f"{path}.target", source.target)
+    given = source.target.value is not None, source.target.average_value is not None
+    if not any(given):
+        why = "must set either a target value for metric or a per-pod target"
+        errors.required(f"{path}.target.averageValue", why)
+    if all(given):
+        why = "may not set both a target value for metric and a per-pod target"
+        errors.forbidden(f"{path}.target.value", why)
+
+
+def _check_pods(errors: FieldErrors, path: str, source: MetricSource) -> None:
+    _check_identifier(errors, path, source.metric)
+    _check_target(errors, f"{path}.target", source.target)
+    if source.target.average_value is None:
+        errors.required(f"{path}.target.averageValue", "must specify a positive target averageValue")
+
+
+def _check_container_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
+    errors.present(f"{path}.name", source.name, "must specify a resource name")
+    check_required(errors, f"{path}.container", source.container, names.dns_label, "must specify a container")
+    _check_resource_target(errors, f"{path}.target", source.target)
+
+
+def _check_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
+    errors.present(f"{path}.name", source.name, "must specify a resource name")
+    _check_resource_target(errors, f"{path}.target", source.target)
+
+
+def _check_resource_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:
+    _check_target(errors, path, target)
+    given = target.average_utilization is not None, target.average_value is not None
+    if not any(given):
+        errors.required(f"{path}.averageUtilization", "must set either a target raw value or a target utilization")
+    if all(given):
+        errors.forbidden(f"{path}.averageValue", "may not set both a target raw value and a target utilization")
+
+
+_CHECKS: Final = dict(
+    zip(_FIELDS, (_check_object, _check_external, _check_pods, _check_resource, _check_container_resource), strict=True)
+)
+
+
+def _check_identifier(errors: FieldErrors, path: str, metric: MetricIdentifier | None) -> None:
+    name = metric.name if metric is not None else None
+    check_required(errors, f"{path}.metric.name", name, names.path_segment, "must specify a metric name")
+
+
+def _check_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:
+    errors.present(f"{path}.type", target.type, "must specify a metric target type")
+    if target.type not in ("Utilization", "Value", "AverageValue"):
+        errors.invalid(f"{path}.type", target.type or "", "must be either Utilization, Value, or AverageValue")
+    for field, amount in (("value", target.value), ("averageValue", target.average_value)):
+        if amount is not None and amount.nano <= 0:
+            errors.invalid(f"{path}.{field}", amount, "must be positive")
+    if target.average_utilization is not None and target.average_utilization < 1:
+        errors.invalid(f"{path}.averageUtilization", target.average_utilization, "must be greater than 0")
+
+
+def _check_scaling(errors: FieldErrors, path: str, rules: ScalingRules | None) -> None:
+    if rules is None:
+        return
+    window = rules.stabilization_window_seconds
+    if window is not None and window < 0:
+        errors.invalid(f"{path}.stabilizationWindowSeconds", window, "must be greater than or equal to zero")
+    elif window is not None and window > _LONGEST_WINDOW:
+        errors.invalid(f"{path}.stabilizationWindowSeconds", window, f"must be less than or equal to {_LONGEST_WINDOW}")
+    errors.one_of(f"{path}.selectPolicy", rules.select_policy, ("Disabled", "Max", "Min"))
+    errors.present(f"{path}.policies", rules.policies, "must specify at least one Policy")
+    for index, policy in enumerate(rules.policies):
+        at = f"{path}.policies[{index}]"
+        errors.one_of(f"{at}.type", policy.type or "", ("Percent", "Pods"))
+        for field, number in (("value", policy.value or 0), ("periodSeconds", policy.period_seconds or 0)):
+            if number <= 0:
+                errors.invalid(f"{at}.{field}", number, "must be greater than zero")
+        if (policy.period_seconds or 0) > _LONGEST_PERIOD:
+            errors.invalid(
+                f"{at}.periodSeconds", policy.period_seconds, f"must be less than or equal to {_LONGEST_PERIOD}"
+            )
+    if rules.tolerance is not None and rules.tolerance.nano < 0:
+        errors.invalid(f"{path}.tolerance", rules.tolerance, "must be greater than or equal to 0")
+
 
 HORIZONTAL_POD_AUTOSCALER = Kind(
     HorizontalPodAutoscaler,

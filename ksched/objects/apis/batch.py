@@ -4,9 +4,8 @@ from typing import Any, Final
 
 from pydantic import Field
 
-from ksched.objects.core.defaulting import default_template, filled, having
+from ksched.objects.core.defaulting import default_template, failure_policy, filled, having
 from ksched.objects.core.pod import PodTemplateSpec
-from ksched.objects.core.setting_defaults import failure_policy
 from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, Str, Struct
 from ksched.objects.machinery.kind import METADATA_CHANGE, RULES, Kind, without_status
 from ksched.objects.machinery.meta import Condition, KubeObject, LabelSelector, ObjectMeta, ObjectReference

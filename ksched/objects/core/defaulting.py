@@ -12,7 +12,6 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from ksched.objects.core import setting_defaults
 from ksched.objects.core.volumes import (
     VOLUME_SOURCES,
     AzureDiskVolumeSource,
@@ -184,7 +183,7 @@ def _container(container: _C) -> _C:
         resources=_rounded_requirements(container.resources),
         ports=each(container.ports, lambda port: filled(port, protocol="TCP")),
         env=each(container.env, _variable),
-        lifecycle=setting_defaults.lifecycle(container.lifecycle),
+        lifecycle=lifecycle(container.lifecycle),
         liveness_probe=container.liveness_probe and _probe(container.liveness_probe),
         readiness_probe=container.readiness_probe and _probe(container.readiness_probe),
         startup_probe=container.startup_probe and _probe(container.startup_probe),
@@ -198,7 +197,7 @@ def _container(container: _C) -> _C:
 
 
 def _variable(variable: EnvVar) -> EnvVar:
-    return having(variable, value_from=setting_defaults.variable_source(variable.value_from))
+    return having(variable, value_from=variable_source(variable.value_from))
 
 
 _LABEL: Final = "[a-zA-Z0-9](?:[-a-zA-Z0-9]*[a-zA-Z0-9])?"
@@ -240,12 +239,12 @@ def _volume(volume: Volume) -> Volume:
         iscsi=volume.iscsi and filled(volume.iscsi, iscsi_interface="default"),
         rbd=volume.rbd and default_rbd(volume.rbd),
         azure_disk=volume.azure_disk and default_azure_disk(volume.azure_disk),
-        host_path=setting_defaults.host_path(volume.host_path),
-        secret=setting_defaults.files(volume.secret),
-        config_map=setting_defaults.files(volume.config_map),
-        downward_api=setting_defaults.downward_api(volume.downward_api),
-        projected=setting_defaults.projected(volume.projected),
-        scale_io=setting_defaults.scale_io(volume.scale_io),
+        host_path=host_path(volume.host_path),
+        secret=files(volume.secret),
+        config_map=files(volume.config_map),
+        downward_api=downward_api(volume.downward_api),
+        projected=projected(volume.projected),
+        scale_io=scale_io(volume.scale_io),
         image=volume.image and _image(volume.image),
     )
 
@@ -275,3 +274,76 @@ def default_claim_spec(spec: PersistentVolumeClaimSpec) -> PersistentVolumeClaim
     """Return the spec of a claim with its defaults."""
     resources = spec.resources and _rounded_requirements(spec.resources)
     return filled(having(spec, resources=resources), volume_mode="Filesystem")
+
+
+# --- settings that are stored as raw JSON (ksched.objects.core.settings) ----------------------------------------------
+# Each defaulter returns its argument if nothing is missing, and leaves malformed values to validation.
+
+Default = Callable[[Any], Any]
+
+_FILE_MODE: Final = 0o644
+_HOUR: Final = 3600
+
+
+def _having(**defaults: Any) -> Default:
+    """Build a defaulter that adds missing keys to a map."""
+
+    def complete(written: Any) -> Any:
+        if not isinstance(written, dict):
+            return written
+        missing = {key: value for key, value in defaults.items() if written.get(key) is None}
+        return written | missing if missing else written
+
+    return complete
+
+
+def _inside(**parts: Default) -> Default:
+    """Build a defaulter for the existing entries of a map."""
+
+    def complete(written: Any) -> Any:
+        if not isinstance(written, dict):
+            return written
+        changed = {}
+        for key, default in parts.items():
+            part = written.get(key)
+            if part is not None and (new := default(part)) is not part:
+                changed[key] = new
+        return written | changed if changed else written
+
+    return complete
+
+
+def _each(default: Default) -> Default:
+    """Build a defaulter for every item of a list."""
+
+    def complete(written: Any) -> Any:
+        if not isinstance(written, list):
+            return written
+        new = [default(item) for item in written]
+        return new if any(a is not b for a, b in zip(written, new, strict=True)) else written
+
+    return complete
+
+
+def _both(first: Default, second: Default) -> Default:
+    return lambda written: second(first(written))
+
+
+_field = _having(apiVersion="v1")
+_files = _inside(items=_each(_inside(fieldRef=_field)))
+_mode = _having(defaultMode=_FILE_MODE)
+_hook = _inside(httpGet=_having(path="/", scheme="HTTP"))
+
+variable_source: Final = _inside(fieldRef=_field)
+"""``valueFrom`` of an environment variable."""
+lifecycle: Final = _inside(postStart=_hook, preStop=_hook)
+host_path: Final = _having(type="")
+scale_io: Final = _having(storageMode="ThinProvisioned", fsType="xfs")
+files: Final = _mode
+"""The defaulter of a Secret or ConfigMap volume."""
+downward_api: Final = _both(_files, _mode)
+projected: Final = _both(
+    _inside(sources=_each(_inside(downwardAPI=_files, serviceAccountToken=_having(expirationSeconds=_HOUR)))), _mode
+)
+failure_policy: Final = _inside(rules=_each(_inside(onPodConditions=_each(_having(status="True")))))
+"""The defaulter of a Job's pod failure policy."""

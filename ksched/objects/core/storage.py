@@ -4,8 +4,15 @@ from typing import Any, Final
 
 from pydantic import Field
 
-from ksched.objects.core import setting_defaults
-from ksched.objects.core.defaulting import default_azure_disk, default_claim_spec, default_rbd, filled, having, rounded
+from ksched.objects.core.defaulting import (
+    default_azure_disk,
+    default_claim_spec,
+    default_rbd,
+    filled,
+    having,
+    host_path,
+    rounded,
+)
 from ksched.objects.core.volumes import (
     AWSElasticBlockStoreVolumeSource,
     AzureDiskVolumeSource,
@@ -197,7 +204,7 @@ def _volume_defaults(volume: PersistentVolume) -> PersistentVolume:
     spec = having(
         volume.spec,
         capacity=rounded(volume.spec.capacity),
-        host_path=setting_defaults.host_path(volume.spec.host_path),
+        host_path=host_path(volume.spec.host_path),
         iscsi=volume.spec.iscsi and filled(volume.spec.iscsi, iscsi_interface="default"),
         rbd=volume.spec.rbd and default_rbd(volume.spec.rbd),
         azure_disk=volume.spec.azure_disk and default_azure_disk(volume.spec.azure_disk),
