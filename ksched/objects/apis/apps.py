@@ -73,9 +73,7 @@ class DeploymentStatus(KubeModel):
 class Deployment(KubeObject):
     """A replicated application, managed through one ReplicaSet per template."""
 
-    KIND = "Deployment"
     API_VERSION = "apps/v1"
-    PLURAL = "deployments"
     SHORT_NAMES = ("deploy",)
 
     spec: Struct[DeploymentSpec] = Field(default_factory=DeploymentSpec)
@@ -135,9 +133,7 @@ class ReplicaSetStatus(KubeModel):
 class ReplicaSet(KubeObject):
     """A fixed number of replicas of one pod template."""
 
-    KIND = "ReplicaSet"
     API_VERSION = "apps/v1"
-    PLURAL = "replicasets"
     SHORT_NAMES = ("rs",)
 
     spec: Struct[ReplicaSetSpec] = Field(default_factory=ReplicaSetSpec)
@@ -180,9 +176,7 @@ class ReplicationControllerSpec(KubeModel):
 class ReplicationController(KubeObject):
     """The predecessor of ReplicaSet, still used by default topology spreading."""
 
-    KIND = "ReplicationController"
     API_VERSION = "v1"
-    PLURAL = "replicationcontrollers"
     SHORT_NAMES = ("rc",)
 
     spec: Struct[ReplicationControllerSpec] = Field(default_factory=ReplicationControllerSpec)
@@ -260,9 +254,7 @@ class StatefulSetStatus(KubeModel):
 class StatefulSet(KubeObject):
     """Pods with stable names and claims."""
 
-    KIND = "StatefulSet"
     API_VERSION = "apps/v1"
-    PLURAL = "statefulsets"
     SHORT_NAMES = ("sts",)
 
     spec: Struct[StatefulSetSpec] = Field(default_factory=StatefulSetSpec)
@@ -374,9 +366,7 @@ class DaemonSetStatus(KubeModel):
 class DaemonSet(KubeObject):
     """One pod on every eligible node."""
 
-    KIND = "DaemonSet"
     API_VERSION = "apps/v1"
-    PLURAL = "daemonsets"
     SHORT_NAMES = ("ds",)
 
     spec: Struct[DaemonSetSpec] = Field(default_factory=DaemonSetSpec)
@@ -435,9 +425,7 @@ DAEMON_SET = Kind(
 class ControllerRevision(KubeObject):
     """A snapshot of a StatefulSet or DaemonSet, used for updates and rollbacks."""
 
-    KIND = "ControllerRevision"
     API_VERSION = "apps/v1"
-    PLURAL = "controllerrevisions"
 
     data: Any = None
     revision: Int | None = None
@@ -456,6 +444,5 @@ CONTROLLER_REVISION = Kind(
     rules=_revision_rules,
     immutable=("data",),
     update_order=(METADATA_CHANGE, METADATA, RULES, CHANGE),
-    subresources=(),
     collected=True,
 )

@@ -107,10 +107,8 @@ class HorizontalPodAutoscalerStatus(KubeModel):
 class HorizontalPodAutoscaler(KubeObject):
     """An autoscaler that sets a workload's replica count from metrics."""
 
-    KIND = "HorizontalPodAutoscaler"
     API_VERSION = "autoscaling/v2"
     OLDER_VERSIONS = ("autoscaling/v1",)
-    PLURAL = "horizontalpodautoscalers"
     SHORT_NAMES = ("hpa",)
 
     spec: Struct[HorizontalPodAutoscalerSpec] = Field(default_factory=HorizontalPodAutoscalerSpec)

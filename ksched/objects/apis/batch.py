@@ -67,9 +67,7 @@ class JobStatus(KubeModel):
 class Job(KubeObject):
     """A workload that runs pods until a given number succeed."""
 
-    KIND = "Job"
     API_VERSION = "batch/v1"
-    PLURAL = "jobs"
 
     spec: Struct[JobSpec] = Field(default_factory=JobSpec)
     status: Struct[JobStatus] = Field(default_factory=JobStatus)
@@ -181,9 +179,7 @@ class CronJobStatus(KubeModel):
 class CronJob(KubeObject):
     """A workload that creates Jobs on a schedule."""
 
-    KIND = "CronJob"
     API_VERSION = "batch/v1"
-    PLURAL = "cronjobs"
     SHORT_NAMES = ("cj",)
 
     spec: Struct[CronJobSpec] = Field(default_factory=CronJobSpec)

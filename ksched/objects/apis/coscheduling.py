@@ -23,7 +23,6 @@ class CoschedulingGroup(KubeObject):
 
     KIND = "PodGroup"
     API_VERSION = "scheduling.x-k8s.io/v1alpha1"
-    PLURAL = "podgroups"
     SHORT_NAMES = ("pg", "pgs")
 
     spec: Struct[CoschedulingGroupSpec] = Field(default_factory=CoschedulingGroupSpec)

@@ -10,9 +10,7 @@ from ksched.objects.validation.field_errors import FieldErrors
 class CustomResourceDefinition(KubeObject):
     """A kind that was added to the api-server. ``spec`` and ``status`` are as in JSON."""
 
-    KIND = "CustomResourceDefinition"
     API_VERSION = "apiextensions.k8s.io/v1"
-    PLURAL = "customresourcedefinitions"
     SHORT_NAMES = ("crd", "crds")
     NAMESPACED = False
 

@@ -178,10 +178,8 @@ class ResourceClaimStatus(KubeModel):
 class ResourceClaim(KubeObject):
     """A request for devices, allocated by the scheduler for the first pod that uses it."""
 
-    KIND = "ResourceClaim"
     API_VERSION = "resource.k8s.io/v1"
     OLDER_VERSIONS = _OLDER
-    PLURAL = "resourceclaims"
 
     spec: Struct[ResourceClaimSpec] = Field(default_factory=ResourceClaimSpec)
     status: Struct[ResourceClaimStatus] = Field(default_factory=ResourceClaimStatus)
@@ -197,10 +195,8 @@ class ResourceClaimTemplateSpec(KubeModel):
 class ResourceClaimTemplate(KubeObject):
     """A template from which a claim is generated for each pod that references it."""
 
-    KIND = "ResourceClaimTemplate"
     API_VERSION = "resource.k8s.io/v1"
     OLDER_VERSIONS = _OLDER
-    PLURAL = "resourceclaimtemplates"
 
     spec: Struct[ResourceClaimTemplateSpec] = Field(default_factory=ResourceClaimTemplateSpec)
 
@@ -276,7 +272,6 @@ RESOURCE_CLAIM_TEMPLATE = Kind(
     defaults=_template_defaults,
     rules=lambda errors, template: _check_claim_spec(errors, "spec.spec", template.spec.spec),
     immutable=("spec",),
-    subresources=(),
 )
 
 
@@ -291,10 +286,8 @@ class DeviceClassSpec(KubeModel):
 class DeviceClass(KubeObject):
     """A category of devices."""
 
-    KIND = "DeviceClass"
     API_VERSION = "resource.k8s.io/v1"
     OLDER_VERSIONS = _OLDER
-    PLURAL = "deviceclasses"
     NAMESPACED = False
 
     spec: Struct[DeviceClassSpec] = Field(default_factory=DeviceClassSpec)
@@ -303,7 +296,6 @@ class DeviceClass(KubeObject):
 DEVICE_CLASS = Kind(
     DeviceClass,
     rules=lambda errors, device_class: _check_selectors(errors, "spec", device_class.spec.selectors),
-    subresources=(),
     generation=("spec",),
     scheduler_event="DeviceClass",
 )
@@ -412,10 +404,8 @@ class ResourceSliceSpec(KubeModel):
 class ResourceSlice(KubeObject):
     """A subset of the devices that a driver publishes."""
 
-    KIND = "ResourceSlice"
     API_VERSION = "resource.k8s.io/v1"
     OLDER_VERSIONS = _OLDER
-    PLURAL = "resourceslices"
     NAMESPACED = False
 
     spec: Struct[ResourceSliceSpec] = Field(default_factory=ResourceSliceSpec)
@@ -452,7 +442,6 @@ RESOURCE_SLICE = Kind(
     ResourceSlice,
     rules=_slice_rules,
     immutable=("spec.driver", "spec.pool.name", "spec.node_name"),
-    subresources=(),
     generation=("spec",),
     scheduler_event="ResourceSlice",
 )

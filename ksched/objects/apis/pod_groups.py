@@ -69,10 +69,8 @@ class WorkloadSpec(KubeModel):
 class Workload(KubeObject):
     """The description of pod groups, created before their pods."""
 
-    KIND = "Workload"
     API_VERSION = "scheduling.k8s.io/v1alpha2"
     OLDER_VERSIONS = tuple(f"scheduling.k8s.io/{version}" for version in _VERSIONS)
-    PLURAL = "workloads"
 
     spec: Struct[WorkloadSpec] = Field(default_factory=WorkloadSpec)
 
@@ -107,10 +105,8 @@ class PodGroupStatus(KubeModel):
 class PodGroup(KubeObject):
     """Pods that are scheduled together: those whose ``spec.schedulingGroup`` names it."""
 
-    KIND = "PodGroup"
     API_VERSION = "scheduling.k8s.io/v1alpha2"
     OLDER_VERSIONS = tuple(f"scheduling.k8s.io/{version}" for version in _VERSIONS[1:])
-    PLURAL = "podgroups"
 
     spec: Struct[PodGroupSpec] = Field(default_factory=PodGroupSpec)
     status: Struct[PodGroupStatus] = Field(default_factory=PodGroupStatus)
@@ -177,7 +173,6 @@ WORKLOAD = Kind(
     rules=_workload_rules,
     immutable=("spec.controller_ref", "spec.pod_groups", "spec.pod_group_templates"),
     update_order=(METADATA_CHANGE, RULES, CHANGE),
-    subresources=(),
     generation=("spec",),
     collected=True,
     scheduler_event="Workload",

@@ -35,9 +35,7 @@ class PodDisruptionBudgetStatus(KubeModel):
 class PodDisruptionBudget(KubeObject):
     """A limit on voluntary disruptions of the selected pods."""
 
-    KIND = "PodDisruptionBudget"
     API_VERSION = "policy/v1"
-    PLURAL = "poddisruptionbudgets"
     SHORT_NAMES = ("pdb",)
 
     spec: Struct[PodDisruptionBudgetSpec] = Field(default_factory=PodDisruptionBudgetSpec)

@@ -17,9 +17,7 @@ from ksched.objects.validation.values import check
 class PriorityClass(KubeObject):
     """A named priority."""
 
-    KIND = "PriorityClass"
     API_VERSION = "scheduling.k8s.io/v1"
-    PLURAL = "priorityclasses"
     SHORT_NAMES = ("pc",)
     NAMESPACED = False
 
@@ -73,7 +71,6 @@ PRIORITY_CLASS = Kind(
     rules=_class_rules,
     update_rules=_class_update_rules,
     update_order=(METADATA_CHANGE, CHANGE),
-    subresources=(),
     generation=("value",),
 )
 
@@ -108,9 +105,7 @@ class LeaseSpec(KubeModel):
 class Lease(KubeObject):
     """A heartbeat (of nodes) or a lock (of leaders)."""
 
-    KIND = "Lease"
     API_VERSION = "coordination.k8s.io/v1"
-    PLURAL = "leases"
 
     spec: Struct[LeaseSpec] = Field(default_factory=LeaseSpec)
 
@@ -134,5 +129,4 @@ LEASE = Kind(
     rules=_lease_rules,
     update_order=(METADATA_CHANGE, RULES),
     unconditional=False,
-    subresources=(),
 )

@@ -22,9 +22,7 @@ _SEALED: Final = "field is immutable when `immutable` is set"
 class ConfigMap(KubeObject):
     """Configuration as key-value pairs; ``binary_data`` is base64."""
 
-    KIND = "ConfigMap"
     API_VERSION = "v1"
-    PLURAL = "configmaps"
     SHORT_NAMES = ("cm",)
 
     immutable: Bool | None = None
@@ -65,7 +63,6 @@ CONFIG_MAP = Kind(
     rules=_config_map_rules,
     update_rules=_config_map_update_rules,
     update_order=(METADATA_CHANGE, CHANGE, METADATA, RULES),
-    subresources=(),
     collected=True,
 )
 
@@ -73,9 +70,7 @@ CONFIG_MAP = Kind(
 class Secret(KubeObject):
     """Named values in base64; ``string_data`` are added to them as they are written."""
 
-    KIND = "Secret"
     API_VERSION = "v1"
-    PLURAL = "secrets"
 
     immutable: Bool | None = None
     data: StrMap = Field(default_factory=dict)
@@ -158,7 +153,6 @@ SECRET = Kind(
     immutable=("type",),
     update_rules=_immutable_rules,
     update_order=(METADATA_CHANGE, CHANGE, METADATA, RULES),
-    subresources=(),
     fields={"type": lambda secret: secret.type},
     collected=True,
 )
@@ -167,9 +161,7 @@ SECRET = Kind(
 class ServiceAccount(KubeObject):
     """The identity of a pod's processes in the API."""
 
-    KIND = "ServiceAccount"
     API_VERSION = "v1"
-    PLURAL = "serviceaccounts"
     SHORT_NAMES = ("sa",)
 
     secrets: Many[ObjectReference] = ()
@@ -188,6 +180,5 @@ SERVICE_ACCOUNT = Kind(
     prepare=_with_names_of_secrets,
     prepare_update=_with_names_of_secrets,
     update_order=(METADATA_CHANGE, METADATA),
-    subresources=(),
     collected=True,
 )

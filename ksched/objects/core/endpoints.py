@@ -39,7 +39,6 @@ class EndpointSubset(KubeModel):
 class Endpoints(KubeObject):
     """The backends of the Service with the same name."""
 
-    KIND = "Endpoints"
     API_VERSION = "v1"
     PLURAL = "endpoints"
     SHORT_NAMES = ("ep",)
@@ -91,6 +90,5 @@ ENDPOINTS = Kind(
     defaults=_endpoints_defaults,
     rules=_endpoints_rules,
     update_order=(METADATA_CHANGE, METADATA, RULES),
-    subresources=(),
     collected=True,
 )

@@ -31,9 +31,7 @@ class EventSeries(KubeModel):
 class Event(KubeObject):
     """Something that happened to ``involved_object``."""
 
-    KIND = "Event"
     API_VERSION = "v1"
-    PLURAL = "events"
     SHORT_NAMES = ("ev",)
 
     involved_object: Struct[ObjectReference] = Field(default_factory=ObjectReference)
@@ -90,7 +88,6 @@ EVENT = Kind(
     name_rule=names.path_segment,
     rules=_event_rules,
     update_order=(RULES,),
-    subresources=(),
     fields={
         "involvedObject.kind": attrgetter("involved_object.kind"),
         "involvedObject.namespace": attrgetter("involved_object.namespace"),

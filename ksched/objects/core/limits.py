@@ -51,9 +51,7 @@ class LimitRangeSpec(KubeModel):
 class LimitRange(KubeObject):
     """Bounds and defaults for the pods of a namespace."""
 
-    KIND = "LimitRange"
     API_VERSION = "v1"
-    PLURAL = "limitranges"
     SHORT_NAMES = ("limits",)
 
     spec: Struct[LimitRangeSpec] = Field(default_factory=LimitRangeSpec)
@@ -169,7 +167,6 @@ LIMIT_RANGE = Kind(
     prepare=_named,
     rules=check_limit_range,
     update_order=(METADATA, RULES),
-    subresources=(),
     collected=True,
 )
 
@@ -206,9 +203,7 @@ class ResourceQuotaStatus(KubeModel):
 class ResourceQuota(KubeObject):
     """A limit on the resource usage of a namespace."""
 
-    KIND = "ResourceQuota"
     API_VERSION = "v1"
-    PLURAL = "resourcequotas"
     SHORT_NAMES = ("quota",)
 
     spec: Struct[ResourceQuotaSpec] = Field(default_factory=ResourceQuotaSpec)
@@ -358,9 +353,7 @@ class RuntimeClassScheduling(KubeModel):
 class RuntimeClass(KubeObject):
     """A container runtime configuration."""
 
-    KIND = "RuntimeClass"
     API_VERSION = "node.k8s.io/v1"
-    PLURAL = "runtimeclasses"
     NAMESPACED = False
 
     handler: Str | None = None
@@ -383,7 +376,6 @@ RUNTIME_CLASS = Kind(
     immutable=("handler",),
     update_order=(METADATA_CHANGE, CHANGE),
     unconditional=False,
-    subresources=(),
     collected=True,
 )
 

@@ -34,9 +34,7 @@ class NamespaceStatus(KubeModel):
 class Namespace(KubeObject):
     """A scope for names. ``namespaceSelector`` matches its labels."""
 
-    KIND = "Namespace"
     API_VERSION = "v1"
-    PLURAL = "namespaces"
     SHORT_NAMES = ("ns",)
     NAMESPACED = False
 

@@ -67,9 +67,7 @@ class ServiceStatus(KubeModel):
 class Service(KubeObject):
     """A stable address for the pods its selector matches."""
 
-    KIND = "Service"
     API_VERSION = "v1"
-    PLURAL = "services"
     SHORT_NAMES = ("svc",)
 
     spec: Struct[ServiceSpec] = Field(default_factory=ServiceSpec)
@@ -159,9 +157,7 @@ class EndpointPort(KubeModel):
 class EndpointSlice(KubeObject):
     """Some of the endpoints of a service."""
 
-    KIND = "EndpointSlice"
     API_VERSION = "discovery.k8s.io/v1"
-    PLURAL = "endpointslices"
 
     address_type: Str | None = None
     endpoints: Many[Endpoint] = ()
@@ -183,6 +179,5 @@ ENDPOINT_SLICE = Kind(
     rules=check_endpoint_slice,
     immutable=("address_type",),
     update_order=(METADATA, RULES, CHANGE),
-    subresources=(),
     generation=("address_type", "endpoints", "ports", "metadata.labels"),
 )

@@ -96,9 +96,7 @@ class NodeStatus(KubeModel):
 class Node(KubeObject):
     """A machine that runs pods."""
 
-    KIND = "Node"
     API_VERSION = "v1"
-    PLURAL = "nodes"
     SHORT_NAMES = ("no",)
     NAMESPACED = False
 

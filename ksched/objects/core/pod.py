@@ -424,9 +424,7 @@ class PodStatus(KubeModel):
 class Pod(KubeObject):
     """The smallest schedulable unit."""
 
-    KIND = "Pod"
     API_VERSION = "v1"
-    PLURAL = "pods"
     SHORT_NAMES = ("po",)
 
     spec: Struct[PodSpec] = Field(default_factory=PodSpec)
@@ -473,9 +471,7 @@ class PodTemplateSpec(KubeModel):
 class Binding(KubeObject):
     """The assignment of the named pod to the ``target`` node. Its annotations are merged into the pod."""
 
-    KIND = "Binding"
     API_VERSION = "v1"
-    PLURAL = "bindings"
 
     target: Struct[ObjectReference] = Field(default_factory=ObjectReference)
 

@@ -55,9 +55,7 @@ class PersistentVolumeClaimStatus(KubeModel):
 class PersistentVolumeClaim(KubeObject):
     """A request for storage, bound to one volume."""
 
-    KIND = "PersistentVolumeClaim"
     API_VERSION = "v1"
-    PLURAL = "persistentvolumeclaims"
     SHORT_NAMES = ("pvc",)
 
     spec: Struct[PersistentVolumeClaimSpec] = Field(default_factory=PersistentVolumeClaimSpec)
@@ -190,9 +188,7 @@ class PersistentVolumeStatus(KubeModel):
 class PersistentVolume(KubeObject):
     """A piece of storage of the cluster."""
 
-    KIND = "PersistentVolume"
     API_VERSION = "v1"
-    PLURAL = "persistentvolumes"
     SHORT_NAMES = ("pv",)
     NAMESPACED = False
 
@@ -245,9 +241,7 @@ class TopologySelectorTerm(KubeModel):
 class StorageClass(KubeObject):
     """The provisioner and binding mode of a class of volumes."""
 
-    KIND = "StorageClass"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "storageclasses"
     SHORT_NAMES = ("sc",)
     NAMESPACED = False
 
@@ -269,7 +263,6 @@ STORAGE_CLASS = Kind(
     defaults=_class_defaults,
     rules=check_storage_class,
     immutable=("parameters", "provisioner", "reclaim_policy", "volume_binding_mode"),
-    subresources=(),
     scheduler_event="StorageClass",
 )
 
@@ -298,15 +291,13 @@ class CSINodeSpec(KubeModel):
 class CSINode(KubeObject):
     """CSI driver information for the node with the same name."""
 
-    KIND = "CSINode"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "csinodes"
     NAMESPACED = False
 
     spec: Struct[CSINodeSpec] = Field(default_factory=CSINodeSpec)
 
 
-CSI_NODE = Kind(CSINode, rules=check_csi_node, unconditional=False, subresources=(), scheduler_event="CSINode")
+CSI_NODE = Kind(CSINode, rules=check_csi_node, unconditional=False, scheduler_event="CSINode")
 
 
 class CSIDriverSpec(KubeModel):
@@ -328,9 +319,7 @@ class CSIDriverSpec(KubeModel):
 class CSIDriver(KubeObject):
     """A CSI driver of the cluster."""
 
-    KIND = "CSIDriver"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "csidrivers"
     NAMESPACED = False
 
     spec: Struct[CSIDriverSpec] = Field(default_factory=CSIDriverSpec)
@@ -356,7 +345,6 @@ CSI_DRIVER = Kind(
     immutable=("spec.volume_lifecycle_modes",),
     update_rules=check_csi_driver_update,
     unconditional=False,
-    subresources=(),
     generation=("spec",),
     scheduler_event="CSIDriver",
 )
@@ -365,9 +353,7 @@ CSI_DRIVER = Kind(
 class CSIStorageCapacity(KubeObject):
     """The capacity that a driver can still provision for a storage class on some nodes."""
 
-    KIND = "CSIStorageCapacity"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "csistoragecapacities"
 
     node_topology: LabelSelector | None = None
     storage_class_name: Str | None = None
@@ -380,7 +366,6 @@ CSI_STORAGE_CAPACITY = Kind(
     immutable=("node_topology", "storage_class_name"),
     update_order=(METADATA_CHANGE, CHANGE),
     unconditional=False,
-    subresources=(),
     scheduler_event="CSIStorageCapacity",
 )
 
@@ -403,9 +388,7 @@ class VolumeAttachmentSpec(KubeModel):
 class VolumeAttachment(KubeObject):
     """A volume that is attaching to, attached to or detaching from a node."""
 
-    KIND = "VolumeAttachment"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "volumeattachments"
     NAMESPACED = False
 
     spec: Struct[VolumeAttachmentSpec] = Field(default_factory=VolumeAttachmentSpec)
@@ -424,9 +407,7 @@ VOLUME_ATTACHMENT = Kind(
 class VolumeAttributesClass(KubeObject):
     """Attributes of volumes that may change while they are in use."""
 
-    KIND = "VolumeAttributesClass"
     API_VERSION = "storage.k8s.io/v1"
-    PLURAL = "volumeattributesclasses"
     SHORT_NAMES = ("vac",)
     NAMESPACED = False
 
@@ -439,5 +420,4 @@ VOLUME_ATTRIBUTES_CLASS = Kind(
     rules=check_attributes_class,
     update_rules=check_attributes_class_update,
     update_order=(METADATA_CHANGE, CHANGE, METADATA, RULES),
-    subresources=(),
 )

@@ -66,6 +66,7 @@ class Kind(Generic[K]):
     unconditional: bool = True
     """Whether an update may leave the resourceVersion out (AllowUnconditionalUpdate)."""
     subresources: tuple[str, ...] = (STATUS,)
+    """A kind whose model has no ``status`` has none."""
     generation: tuple[str, ...] = ()
     """Attributes whose change raises ``metadata.generation``; a kind without any has no generation."""
     orphans_dependents: bool = False
@@ -87,6 +88,10 @@ class Kind(Generic[K]):
     """
     watched_on_demand: bool = False
     """The scheduler keeps the kind only where a plugin waits for its events."""
+
+    def __post_init__(self) -> None:
+        if STATUS not in self.model.model_fields:
+            object.__setattr__(self, "subresources", ())
 
     @property
     def name(self) -> str:

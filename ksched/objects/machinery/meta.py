@@ -52,6 +52,7 @@ class KubeObject(KubeModel):
 
     Class variables are its names: ``KIND``, ``API_VERSION`` (``group/version``), ``PLURAL`` (in api paths),
     ``SHORT_NAMES`` (kubectl's), and whether it is ``NAMESPACED``. ``OLDER_VERSIONS`` of the same form are read as well.
+    Unless a class with an ``API_VERSION`` states them, its ``KIND`` is its own name and its ``PLURAL`` the regular one.
     What is done with objects of a kind is declared beside its model, by a :class:`~ksched.objects.machinery.kind.Kind`.
     """
 
@@ -68,6 +69,9 @@ class KubeObject(KubeModel):
 
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
+        if cls.API_VERSION:
+            cls.KIND = cls.KIND or cls.__name__
+            cls.PLURAL = cls.PLURAL or _plural(cls.KIND.lower())
         cls.model_fields["api_version"].default = cls.API_VERSION
         cls.model_fields["kind"].default = cls.KIND
 
@@ -95,6 +99,10 @@ class KubeObject(KubeModel):
     def to_dict(self) -> dict[str, Any]:
         """Return :meth:`KubeModel.to_dict` with apiVersion and kind first."""
         return {"apiVersion": self.API_VERSION, "kind": self.KIND, **super().to_dict()}
+
+
+def _plural(noun: str) -> str:
+    return f"{noun[:-1]}ies" if noun.endswith("y") else f"{noun}es" if noun.endswith("s") else f"{noun}s"
 
 
 class LabelSelectorRequirement(KubeModel):
