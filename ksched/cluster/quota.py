@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from ksched.cluster.apiserver.pod_resources import Amounts, add, pod_limits, pod_requests, qos_class
+from ksched.cluster.apiserver.pod_resources import Amounts, pod_limits, pod_requests, qos_class
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.objects.core.limits import ResourceQuota, ScopeRequirement
 from ksched.objects.core.networking import Service
@@ -17,6 +17,7 @@ from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.volume_claims import class_of, requested
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.resources import add
 from ksched.objects.wellknown import FINISHED
 
 _ONE: Final = Quantity.of(1)

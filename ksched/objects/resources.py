@@ -8,7 +8,7 @@ once at the end, as there. All functions expect specs after defaulting and cache
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.quantity import Quantity
@@ -32,8 +32,7 @@ HUGE_PAGES: Final = "hugepages-"
 _RESIZE_PENDING: Final = "PodResizePending"
 _NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU_REQUEST * _MILLI, MEMORY: DEFAULT_MEMORY_REQUEST * _NANO}
 
-Requested: TypeAlias = "Callable[[Container], dict[str, int]]"
-"""Returns the requests of a container or sidecar in nano-units."""
+_Amount = TypeVar("_Amount", int, Quantity)
 
 _allocatable: IdentityCache[NodeStatus, dict[str, int]] = IdentityCache()
 _requests: IdentityCache[PodSpec, dict[str, int]] = IdentityCache()
@@ -93,7 +92,7 @@ def pod_requests(spec: PodSpec) -> dict[str, int]:
     """
     cached = _requests.get(spec)
     if cached is None:
-        cached = _requests.put(spec, _in_units(_effective(spec, {})))
+        cached = _requests.put(spec, _in_units(_effective(spec, {}, _of_pod(spec), _named)))
     return cached
 
 
@@ -105,14 +104,14 @@ def pod_nonzero_requests(spec: PodSpec) -> dict[str, int]:
     """
     cached = _nonzero.get(spec)
     if cached is None:
-        cached = _nonzero.put(spec, _cpu_and_memory(_effective(spec, _NON_MISSING, of_pod={})))
+        cached = _nonzero.put(spec, _cpu_and_memory(_effective(spec, _NON_MISSING, {}, _named)))
     return cached
 
 
 def held_nonzero_requests(spec: PodSpec) -> dict[str, int]:
     """Return the non-zero requests of a bound pod: ``spec.resources``, with defaults for the resources it omits."""
     of_pod = _of_pod(spec)
-    return _held(spec, of_pod)[1] if of_pod else pod_nonzero_requests(spec)
+    return _held(spec, of_pod, _named)[1] if of_pod else pod_nonzero_requests(spec)
 
 
 def held_nonzero_without_sidecars(spec: PodSpec) -> dict[str, int]:
@@ -135,14 +134,16 @@ def resized_requests(pod: Pod) -> tuple[dict[str, int], dict[str, int]] | None:
         return None
     infeasible = any(c.type == _RESIZE_PENDING and c.reason == "Infeasible" for c in status.conditions)
 
+    spec = pod.spec
+    never_resized = {container.name for container in spec.init_containers if not is_sidecar(container)}
+
     def requested(container: Container) -> dict[str, int]:
         asked = _named(container)
         seen = reported.get(container.name)
-        if seen is None or seen.resources is None:
+        if seen is None or seen.resources is None or container.name in never_resized:
             return asked
         return _largest({} if infeasible else asked, seen.resources.requests, seen.allocated_resources)
 
-    spec = pod.spec
     of_pod = _of_pod(spec)
     if of_pod and status.resources is not None:
         of_pod = _largest({} if infeasible else of_pod, status.resources.requests, status.allocated_resources)
@@ -150,19 +151,19 @@ def resized_requests(pod: Pod) -> tuple[dict[str, int], dict[str, int]] | None:
 
 
 def _held(
-    spec: PodSpec, of_pod: Mapping[str, int], requested: Requested | None = None
+    spec: PodSpec, of_pod: Mapping[str, int], requested: Callable[[Container], dict[str, int]]
 ) -> tuple[dict[str, int], dict[str, int]]:
     """Return the effective and non-zero requests. Defaults apply per container, or to what ``of_pod`` omits."""
-    actual = _effective(spec, {}, of_pod=of_pod, requested=requested)
+    actual = _effective(spec, {}, of_pod, requested)
     missing = {name: value for name, value in _NON_MISSING.items() if not of_pod or name not in actual}
-    nonzero = _effective(spec, missing, of_pod=of_pod, requested=requested)
+    nonzero = _effective(spec, missing, of_pod, requested)
     return _in_units(actual), _cpu_and_memory(nonzero)
 
 
 def _largest(first: dict[str, int], *others: Mapping[str, Quantity]) -> dict[str, int]:
     result = dict(first)
     for other in others:
-        _raise_to(result, {name: quantity.nano for name, quantity in other.items()})
+        _raise_to(result, _nano(other))
     return result
 
 
@@ -184,63 +185,50 @@ def _of_pod(spec: PodSpec) -> dict[str, int]:
 
 
 def _effective(
-    spec: PodSpec,
-    non_missing: Mapping[str, int],
-    *,
-    of_pod: Mapping[str, int] | None = None,
-    requested: Requested | None = None,
+    spec: PodSpec, defaults: dict[str, int], of_pod: Mapping[str, int], requested: Callable[[Container], dict[str, int]]
 ) -> dict[str, int]:
-    """Return the effective requests in nano-units, with ``non_missing`` as per-container defaults.
-
-    ``of_pod`` overrides the containers' sum (default: ``spec.resources``). ``requested`` returns the requests of a
-    container or sidecar.
-    """
-    total = containers_nano(spec, non_missing, requested)
-    total.update(_of_pod(spec) if of_pod is None else of_pod)
-    _add(total, {name: q.nano for name, q in spec.overhead.items()})
+    """Return the effective requests in nano-units. ``defaults`` apply per container; ``of_pod`` overrides their sum."""
+    total = aggregate(spec, lambda container: defaults | requested(container))
+    total.update(of_pod)
+    add(total, _nano(spec.overhead))
     return total
 
 
-def containers_nano(
-    spec: PodSpec, non_missing: Mapping[str, int] | None = None, requested: Requested | None = None
-) -> dict[str, int]:
-    """Return the aggregate requests of all containers, including init containers, in nano-units."""
-    requested = requested or _named
-    total: dict[str, int] = {}
+def aggregate(spec: PodSpec, of: Callable[[Container], Mapping[str, _Amount]]) -> dict[str, _Amount]:
+    """Return the sum ``of`` containers and sidecars, or what the init containers need at most if that is more."""
+    total: dict[str, _Amount] = {}
     for container in spec.containers:
-        _add(total, _with(requested(container), non_missing or {}))
-    sidecars, steps = _initialisation(spec.init_containers, non_missing or {}, requested)
-    _add(total, sidecars)
+        add(total, of(container))
+    sidecars, steps = _initialisation(spec.init_containers, of)
+    add(total, sidecars)
     for step in steps:
         _raise_to(total, step)
     return total
 
 
+def containers_nano(spec: PodSpec) -> dict[str, int]:
+    """Return the aggregate requests of all containers in nano-units."""
+    return aggregate(spec, _named)
+
+
 def containers_limits(spec: PodSpec) -> dict[str, int]:
-    """Return the containers' limits in nano-units, aggregated like requests."""
-
-    def limits(container: Container) -> Container:
-        resources = container.resources
-        return container.replaced(resources=resources.replaced(requests=resources.limits))
-
-    containers = tuple(limits(container) for container in spec.containers)
-    init_containers = tuple(limits(container) for container in spec.init_containers)
-    return containers_nano(spec.replaced(containers=containers, init_containers=init_containers))
+    """Return the aggregate limits of all containers in nano-units."""
+    return aggregate(spec, lambda container: _nano(container.resources.limits))
 
 
 def _initialisation(
-    containers: Iterable[Container], non_missing: Mapping[str, int], requested: Requested
-) -> tuple[dict[str, int], list[dict[str, int]]]:
+    containers: Iterable[Container], of: Callable[[Container], Mapping[str, _Amount]]
+) -> tuple[dict[str, _Amount], list[dict[str, _Amount]]]:
     """Return the sum of the sidecars, and the steps: each init container with all sidecars started before it."""
-    started: dict[str, int] = {}
+    started: dict[str, _Amount] = {}
     steps = []
     for container in containers:
         if is_sidecar(container):
-            _add(started, _with(requested(container), non_missing))
+            add(started, of(container))
             step = dict(started)
         else:
-            step = _with(_named(container), non_missing)  # it is not resized: its spec counts
-            _add(step, started)
+            step = dict(of(container))
+            add(step, started)
         steps.append(step)
     return started, steps
 
@@ -248,8 +236,8 @@ def _initialisation(
 def _nonzero_on_node(spec: PodSpec) -> dict[str, int]:
     total = {CPU: 0, MEMORY: 0}
     for container in spec.containers:
-        _add(total, _nonzero_of(_named(container)))
-    for step in _initialisation(spec.init_containers, {}, _named)[1]:
+        add(total, _nonzero_of(_named(container)))
+    for step in _initialisation(spec.init_containers, _named)[1]:
         _raise_to(total, _nonzero_of(step))
     for name in (CPU, MEMORY):
         if name in spec.overhead:
@@ -262,21 +250,20 @@ def _nonzero_of(nano: Mapping[str, int]) -> dict[str, int]:
 
 
 def _named(container: Container) -> dict[str, int]:
-    return {name: quantity.nano for name, quantity in container.resources.requests.items()}
+    return _nano(container.resources.requests)
 
 
-def _with(nano: dict[str, int], non_missing: Mapping[str, int]) -> dict[str, int]:
-    for name, default in non_missing.items():
-        nano.setdefault(name, default)
-    return nano
+def _nano(resources: Mapping[str, Quantity]) -> dict[str, int]:
+    return {name: quantity.nano for name, quantity in resources.items()}
 
 
-def _add(total: dict[str, int], more: Mapping[str, int]) -> None:
+def add(total: dict[str, _Amount], more: Mapping[str, _Amount]) -> None:
+    """Add ``more`` to ``total``."""
     for name, value in more.items():
-        total[name] = total.get(name, 0) + value
+        total[name] = total[name] + value if name in total else value
 
 
-def _raise_to(total: dict[str, int], other: Mapping[str, int]) -> None:
+def _raise_to(total: dict[str, _Amount], other: Mapping[str, _Amount]) -> None:
     for name, value in other.items():
         if name not in total or value > total[name]:
             total[name] = value

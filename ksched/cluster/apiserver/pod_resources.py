@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import cache, lru_cache
+from operator import attrgetter
 
 from ksched.objects.core.pod import PodSpec, PodStatus
 from ksched.objects.machinery.meta import Condition
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.resources import is_sidecar
+from ksched.objects.resources import aggregate
 from ksched.objects.wellknown import PENDING
 
 _OF_PODS = ("cpu", "memory")
-"""What can be said for a pod as a whole; hugepages as well."""
+"""The resources that decide the QoS class. They and huge pages can be set for a pod as a whole."""
 
 Amounts = dict[str, Quantity]
 
@@ -27,42 +27,13 @@ def pod_limits(spec: PodSpec) -> Amounts:
     return _together(spec, "limits")
 
 
-def add(total: Amounts, more: Mapping[str, Quantity]) -> None:
-    """Add ``more`` to ``total``."""
-    for name, quantity in more.items():
-        total[name] = total[name] + quantity if name in total else quantity
-
-
 def _together(spec: PodSpec, what: str) -> Amounts:
-    """The sum of the containers, or what the init containers need at most if that is more."""
-    total: Amounts = {}
-    for container in spec.containers:
-        add(total, getattr(container.resources, what))
-    sidecars: Amounts = {}
-    at_most: Amounts = {}
-    for container in spec.init_containers:
-        step = dict(getattr(container.resources, what))
-        if is_sidecar(container):
-            add(total, step)
-            add(sidecars, step)
-            step = sidecars
-        else:
-            add(step, sidecars)
-        _raise_to(at_most, step)
-    _raise_to(total, at_most)
+    """The aggregate of the containers, unless the pod has an amount of its own."""
+    total: Amounts = aggregate(spec, attrgetter(f"resources.{what}"))
     if spec.resources is not None:
         whole = getattr(spec.resources, what)
         total |= {name: whole[name] for name in whole if name in _OF_PODS or name.startswith("hugepages-")}
     return total
-
-
-def _raise_to(total: Amounts, other: Amounts) -> None:
-    for name, quantity in other.items():
-        if name not in total or total[name] < quantity:
-            total[name] = quantity
-
-
-_QOS_RESOURCES = ("cpu", "memory")
 
 
 def initial_status(spec: PodSpec) -> PodStatus:
@@ -102,7 +73,7 @@ def qos_class(spec: PodSpec) -> str:
     of_containers = (container.resources for container in (*spec.containers, *spec.init_containers))
     for resources in of_containers if spec.resources is None else (spec.resources,):
         limited = set()
-        for name in _QOS_RESOURCES:
+        for name in _OF_PODS:
             request = resources.requests.get(name)
             limit = resources.limits.get(name)
             if request is not None and request.milli_value() > 0:
@@ -110,7 +81,7 @@ def qos_class(spec: PodSpec) -> str:
             if limit is not None and limit.milli_value() > 0:
                 limits[name] = limits.get(name, 0) + limit.milli_value()
                 limited.add(name)
-        guaranteed = guaranteed and len(limited) == len(_QOS_RESOURCES)
+        guaranteed = guaranteed and len(limited) == len(_OF_PODS)
     if not requests and not limits:
         return "BestEffort"
     if guaranteed and requests == limits:
