@@ -5,13 +5,11 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 from difflib import unified_diff
-from functools import cache
-from importlib.resources import files
 from typing import Any, Final
 
+from ksched.common.files import packaged_json
 from ksched.objects.machinery.base import KubeModel, jsonable
 
 _ZERO: Final = {"string": "", "UID": "", "int32": 0, "int64": 0, "bool": False, "IntOrString": 0, "Quantity": "0"}
@@ -40,7 +38,7 @@ def _converted(value: Any, kind: str) -> Any:
         return dict(sorted(value.items())) if value else None
     if kind in _ZERO:
         return _ZERO[kind] if value is None else value
-    fields = _types().get(kind)
+    fields = packaged_json(__package__, "internal_types.json.gz").get(kind)
     if fields is None:  # of apimachinery: the same in both forms
         return _without_empty(value or {})
     document = value or {}
@@ -59,10 +57,3 @@ def _without_empty(value: Any) -> Any:
         return value
     kept = {name: _without_empty(part) for name, part in value.items() if part not in (None, "", [], {})}
     return {name: dict(sorted(part.items())) if isinstance(part, dict) else part for name, part in kept.items()}
-
-
-@cache
-def _types() -> dict[str, list[tuple[str, str, str]]]:
-    packed = files(__package__).joinpath("internal_types.json.gz").read_bytes()
-    types: dict[str, list[tuple[str, str, str]]] = json.loads(gzip.decompress(packed))
-    return types

@@ -6,15 +6,14 @@ clients accept.
 
 from __future__ import annotations
 
-import gzip
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
-from functools import cache
-from importlib.resources import files
+from functools import partial
 from typing import Any
 
+from ksched.common.files import packaged_json
 from ksched.common.times import format_timestamp
 from ksched.serve import schema
 from ksched.serve.codecs.encoding import encode
@@ -24,6 +23,7 @@ PROTOBUF = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\x00"
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_messages = partial(packaged_json, schema.__name__, "messages.json.gz")
 
 
 def read(body: bytes) -> dict[str, Any]:
@@ -44,13 +44,6 @@ def _struct(api_version: str, kind: str) -> str:
     group, _, version = api_version.rpartition("/")
     name = f"{schema.package_of(group)}/{version}.{kind}"
     return name if name in _messages() else f"meta/v1.{kind}"
-
-
-@cache
-def _messages() -> dict[str, dict[str, list[str]]]:
-    packed = files(schema).joinpath("messages.json.gz").read_bytes()
-    messages: dict[str, dict[str, list[str]]] = json.loads(gzip.decompress(packed))
-    return messages
 
 
 def _fields(data: bytes) -> Iterator[tuple[int, Any]]:

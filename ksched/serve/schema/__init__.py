@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 import re
-from functools import cache
-from importlib.resources import files
+from functools import cache, partial
 from typing import Any, Final
+
+from ksched.common.files import packaged_json
 
 # The JSON representations of types.
 STRUCT: Final = "struct"
@@ -39,6 +39,7 @@ _SCALARS: Final = {
 }
 ZERO: Final = {TEXT: "", NUMBER: 0, BOOL: False, QUANTITY: "0", NUMBER_OR_TEXT: 0}
 """The zero values of scalars."""
+_types = partial(packaged_json, __name__, "types.json.gz")
 
 
 class Field:
@@ -122,13 +123,6 @@ def _fields(struct: str, within: tuple[str, ...]) -> list[tuple[str, Field]]:
         else:
             found.append((entry[0], Field(entry, within)))
     return found
-
-
-@cache
-def _types() -> dict[str, Any]:
-    packed = files(__name__).joinpath("types.json.gz").read_bytes()
-    types: dict[str, Any] = json.loads(gzip.decompress(packed))
-    return types
 
 
 @cache
