@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Sequence
+from itertools import zip_longest
 from typing import Any, Final
 
 # Between the values of `kubectl get -o json >> all.json`, of JSON Lines, and of files joined with "---".
@@ -25,7 +26,8 @@ def load(text: str, without: frozenset[str] = frozenset()) -> Iterator[tuple[Any
     def brief(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         mapping = dict(pairs)
         if len(mapping) < len(pairs):
-            _refuse_duplicate(pairs)
+            # Up to the first repetition, the keys of the map are those of the pairs.
+            raise DuplicateKeyError(next(key for (key, _), kept in zip_longest(pairs, mapping) if key != kept))
         if not nothing_of(mapping):
             for key in without.intersection(mapping):
                 if isinstance(mapping[key], list | dict):  # a label may have the same name
@@ -39,14 +41,6 @@ def load(text: str, without: frozenset[str] = frozenset()) -> Iterator[tuple[Any
         value, end = decoder.raw_decode(text, start)
         yield value, JsonPlaces(text, start), end
         start = _end(_BETWEEN, text, end)
-
-
-def _refuse_duplicate(pairs: list[tuple[str, Any]]) -> None:
-    seen: set[str] = set()
-    for key, _ in pairs:
-        if key in seen:
-            raise DuplicateKeyError(key)
-        seen.add(key)
 
 
 class JsonPlaces:

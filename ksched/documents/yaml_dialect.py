@@ -8,7 +8,8 @@ document that is nested too deep, contains itself, or whose aliases unfold to to
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from typing import Any, Final
 
 import yaml
@@ -63,7 +64,8 @@ for _class in (_Loader, _Dumper):
 
 def load(text: str) -> Iterator[tuple[Any, YamlPlaces]]:
     """Parse the data and positions of every document that is not empty. Raises yaml.YAMLError."""
-    roots = _Roots(text)
+    # The node graphs are several times as large as the data, so they are made only when a place is wanted.
+    roots = cache(lambda: list(yaml.compose_all(text, Loader=_Loader)))
     try:
         _refuse_depth(text)
         for number, node in enumerate(yaml.compose_all(text, Loader=_Loader)):
@@ -83,23 +85,10 @@ def dump(documents: Sequence[Any]) -> str:
     )
 
 
-class _Roots:
-    """The node graphs of a text: several times as large as its data, so they are made only when a place is wanted."""
-
-    def __init__(self, text: str) -> None:
-        self._text = text
-        self._nodes: list[yaml.Node] = []
-
-    def __getitem__(self, number: int) -> yaml.Node:
-        if not self._nodes:
-            self._nodes = list(yaml.compose_all(self._text, Loader=_Loader))
-        return self._nodes[number]
-
-
 class YamlPlaces:
     """Source positions within one YAML document."""
 
-    def __init__(self, roots: _Roots, number: int) -> None:
+    def __init__(self, roots: Callable[[], list[yaml.Node]], number: int) -> None:
         self._roots = roots
         self._number = number
 
@@ -114,7 +103,7 @@ class YamlPlaces:
 
     def _find(self, path: Sequence[str | int]) -> tuple[yaml.Node, int, bool]:
         """Return the node at ``path`` or its nearest parent, its line, and whether it is the node itself."""
-        node = self._roots[self._number]
+        node = self._roots()[self._number]
         line = node.start_mark.line
         for step in path:
             found = _child(node, step)
@@ -151,7 +140,7 @@ def _refuse_depth(text: str) -> None:
         if isinstance(event, yaml.CollectionStartEvent):
             depth += 1
             if depth > MAX_DEPTH:
-                raise _marked(TOO_DEEP, event.start_mark)
+                raise _error(event, TOO_DEEP)
         elif isinstance(event, yaml.CollectionEndEvent):
             depth -= 1
 
@@ -244,9 +233,6 @@ def _integer(text: str) -> int:
     return sign * int(digits, 8 if len(digits) > 1 and digits[0] == "0" else 10)
 
 
-def _error(node: yaml.Node, problem: str) -> yaml.MarkedYAMLError:
-    return _marked(problem, node.start_mark)
-
-
-def _marked(problem: str, mark: Any) -> yaml.MarkedYAMLError:
-    return yaml.MarkedYAMLError(problem=problem, problem_mark=mark)
+def _error(at: Any, problem: str) -> yaml.MarkedYAMLError:
+    """Build the error for a node or an event."""
+    return yaml.MarkedYAMLError(problem=problem, problem_mark=at.start_mark)

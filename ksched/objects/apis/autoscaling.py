@@ -197,7 +197,8 @@ def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
     given = {field: source for field, source in zip(_FIELDS, sources, strict=True) if source is not None}
     if given:
         field, source = next(iter(given.items()))
-        _CHECKS[field](errors, f"{path}.{field}", source)
+        _check_source(errors, f"{path}.{field}", field, source)
+        _check_values(errors, f"{path}.{field}.target", field, source.target)
     expected = kind[:1].lower() + kind[1:]
     if kind not in _SOURCES:
         errors.unsupported(f"{path}.type", kind, _SOURCES)
@@ -209,62 +210,37 @@ def _check_metric(errors: FieldErrors, path: str, metric: MetricSpec) -> None:
                 errors.forbidden(f"{path}.{field}", "must populate the given metric source only")
 
 
-def _check_object(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    if source.described_object is not None:
+def _check_source(errors: FieldErrors, path: str, field: str, source: MetricSource) -> None:
+    """Validate what the source in ``field`` measures, and its target."""
+    if field == "object" and source.described_object is not None:
         _check_reference(errors, f"{path}.describedObject", source.described_object)
-    _check_identifier(errors, path, source.metric)
+    if field in ("resource", "containerResource"):
+        errors.present(f"{path}.name", source.name, "must specify a resource name")
+    else:
+        name = source.metric.name if source.metric is not None else None
+        check_required(errors, f"{path}.metric.name", name, names.path_segment, "must specify a metric name")
+    if field == "containerResource":
+        check_required(errors, f"{path}.container", source.container, names.dns_label, "must specify a container")
     _check_target(errors, f"{path}.target", source.target)
-    if source.target.value is None and source.target.average_value is None:
-        errors.required(f"{path}.target.averageValue", "must set either a target value or averageValue")
 
 
-def _check_external(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    _check_identifier(errors, path, source.metric)
-    _check_target(errors, f"{path}.target", source.target)
-    given = source.target.value is not None, source.target.average_value is not None
-    if not any(given):
+def _check_values(errors: FieldErrors, path: str, field: str, target: MetricTarget) -> None:
+    """Require one of the target values that the source in ``field`` takes."""
+    has_value, has_average = target.value is not None, target.average_value is not None
+    has_utilization, average = target.average_utilization is not None, f"{path}.averageValue"
+    if field == "object":
+        errors.present(average, has_value or has_average, "must set either a target value or averageValue")
+    elif field == "pods":
+        errors.present(average, has_average, "must specify a positive target averageValue")
+    elif field == "external":
         why = "must set either a target value for metric or a per-pod target"
-        errors.required(f"{path}.target.averageValue", why)
-    if all(given):
-        why = "may not set both a target value for metric and a per-pod target"
-        errors.forbidden(f"{path}.target.value", why)
-
-
-def _check_pods(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    _check_identifier(errors, path, source.metric)
-    _check_target(errors, f"{path}.target", source.target)
-    if source.target.average_value is None:
-        errors.required(f"{path}.target.averageValue", "must specify a positive target averageValue")
-
-
-def _check_container_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    errors.present(f"{path}.name", source.name, "must specify a resource name")
-    check_required(errors, f"{path}.container", source.container, names.dns_label, "must specify a container")
-    _check_resource_target(errors, f"{path}.target", source.target)
-
-
-def _check_resource(errors: FieldErrors, path: str, source: MetricSource) -> None:
-    errors.present(f"{path}.name", source.name, "must specify a resource name")
-    _check_resource_target(errors, f"{path}.target", source.target)
-
-
-def _check_resource_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:
-    _check_target(errors, path, target)
-    given = target.average_utilization is not None, target.average_value is not None
-    if not any(given):
+        errors.present(average, has_value or has_average, why)
+        if has_value and has_average:
+            errors.forbidden(f"{path}.value", "may not set both a target value for metric and a per-pod target")
+    elif not has_utilization and not has_average:
         errors.required(f"{path}.averageUtilization", "must set either a target raw value or a target utilization")
-    if all(given):
-        errors.forbidden(f"{path}.averageValue", "may not set both a target raw value and a target utilization")
-
-
-_CHECKS: Final = dict(
-    zip(_FIELDS, (_check_object, _check_external, _check_pods, _check_resource, _check_container_resource), strict=True)
-)
-
-
-def _check_identifier(errors: FieldErrors, path: str, metric: MetricIdentifier | None) -> None:
-    name = metric.name if metric is not None else None
-    check_required(errors, f"{path}.metric.name", name, names.path_segment, "must specify a metric name")
+    elif has_utilization and has_average:
+        errors.forbidden(average, "may not set both a target raw value and a target utilization")
 
 
 def _check_target(errors: FieldErrors, path: str, target: MetricTarget) -> None:

@@ -9,7 +9,8 @@ from typing import Any, Final, TypeVar
 from pydantic import Field
 
 from ksched.objects.core.defaulting import each, filled, having
-from ksched.objects.core.node import Node
+from ksched.objects.core.node import Node, Taint
+from ksched.objects.core.pod import Toleration
 from ksched.objects.machinery.base import Bool, Int, KubeModel, Many, Map, ResourceList, Str, Struct
 from ksched.objects.machinery.kind import Kind, without_status
 from ksched.objects.machinery.meta import Condition, KubeObject, ObjectMeta
@@ -39,14 +40,8 @@ class DeviceSelector(KubeModel):
     cel: CELDeviceSelector | None = None
 
 
-class DeviceToleration(KubeModel):
+class DeviceToleration(Toleration):
     """A toleration of device taints."""
-
-    key: Str | None = None
-    operator: Str | None = None
-    value: Str | None = None
-    effect: Str | None = None
-    toleration_seconds: Int | None = None
 
 
 class CapacityRequirements(KubeModel):
@@ -353,13 +348,8 @@ class DeviceCounterConsumption(KubeModel):
     counters: Map[Counter] = Field(default_factory=dict)
 
 
-class DeviceTaint(KubeModel):
+class DeviceTaint(Taint):
     """A taint that excludes claims without a matching toleration."""
-
-    key: Str | None = None
-    value: Str | None = None
-    effect: Str | None = None
-    time_added: Str | None = None
 
 
 class Device(KubeModel):

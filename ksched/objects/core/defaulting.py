@@ -14,11 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from ksched.objects.core.volumes import (
     VOLUME_SOURCES,
-    AzureDiskVolumeSource,
     EphemeralVolumeSource,
-    ImageVolumeSource,
     PersistentVolumeClaimSpec,
-    RBDVolumeSource,
     Volume,
     VolumeResourceRequirements,
 )
@@ -31,17 +28,18 @@ if TYPE_CHECKING:  # the kinds' modules import this one
     from ksched.objects.core.pod import (
         Container,
         ContainerPort,
-        EnvVar,
         PodSpec,
         PodTemplateSpec,
         Probe,
         ResourceRequirements,
     )
+    from ksched.objects.core.storage import PersistentVolumeSpec
 
 _M = TypeVar("_M", bound=KubeModel)
 _E = TypeVar("_E")
 _C = TypeVar("_C", bound="Container")
 _R = TypeVar("_R", "ResourceRequirements", VolumeResourceRequirements)
+_V = TypeVar("_V", Volume, "PersistentVolumeSpec")
 
 
 def filled(model: _M, **defaults: Any) -> _M:
@@ -182,7 +180,7 @@ def _container(container: _C) -> _C:
         container,
         resources=_rounded_requirements(container.resources),
         ports=each(container.ports, lambda port: filled(port, protocol="TCP")),
-        env=each(container.env, _variable),
+        env=each(container.env, lambda env: having(env, value_from=variable_source(env.value_from))),
         lifecycle=lifecycle(container.lifecycle),
         liveness_probe=container.liveness_probe and _probe(container.liveness_probe),
         readiness_probe=container.readiness_probe and _probe(container.readiness_probe),
@@ -194,10 +192,6 @@ def _container(container: _C) -> _C:
         termination_message_policy="File",
         image_pull_policy=image_pull_policy(container.image or ""),
     )
-
-
-def _variable(variable: EnvVar) -> EnvVar:
-    return having(variable, value_from=variable_source(variable.value_from))
 
 
 _LABEL: Final = "[a-zA-Z0-9](?:[-a-zA-Z0-9]*[a-zA-Z0-9])?"
@@ -233,34 +227,29 @@ def _probe(probe: Probe) -> Probe:
 def _volume(volume: Volume) -> Volume:
     if all(getattr(volume, source) is None for source in VOLUME_SOURCES):
         return volume.replaced(empty_dir={})
+    image = volume.image
     return having(
-        volume,
+        default_disks(volume),
         ephemeral=volume.ephemeral and _ephemeral(volume.ephemeral),
-        iscsi=volume.iscsi and filled(volume.iscsi, iscsi_interface="default"),
-        rbd=volume.rbd and default_rbd(volume.rbd),
-        azure_disk=volume.azure_disk and default_azure_disk(volume.azure_disk),
-        host_path=host_path(volume.host_path),
         secret=files(volume.secret),
         config_map=files(volume.config_map),
         downward_api=downward_api(volume.downward_api),
         projected=projected(volume.projected),
         scale_io=scale_io(volume.scale_io),
-        image=volume.image and _image(volume.image),
+        image=image and filled(image, pull_policy=image_pull_policy(image.reference or "")),
     )
 
 
-def _image(source: ImageVolumeSource) -> ImageVolumeSource:
-    return filled(source, pull_policy=image_pull_policy(source.reference or ""))
-
-
-def default_rbd(source: RBDVolumeSource) -> RBDVolumeSource:
-    """Return a Ceph block device with its defaults."""
-    return filled(source, pool="rbd", user="admin", keyring="/etc/ceph/keyring")
-
-
-def default_azure_disk(source: AzureDiskVolumeSource) -> AzureDiskVolumeSource:
-    """Return an Azure disk with its defaults."""
-    return filled(source, caching_mode="ReadWrite", kind="Shared", fs_type="ext4", read_only=False)
+def default_disks(volume: _V) -> _V:
+    """Default the sources that the volumes of pods and PersistentVolumes have in common."""
+    disk = volume.azure_disk
+    return having(
+        volume,
+        iscsi=volume.iscsi and filled(volume.iscsi, iscsi_interface="default"),
+        rbd=volume.rbd and filled(volume.rbd, pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
+        azure_disk=disk and filled(disk, caching_mode="ReadWrite", kind="Shared", fs_type="ext4", read_only=False),
+        host_path=host_path(volume.host_path),
+    )
 
 
 def _ephemeral(source: EphemeralVolumeSource) -> EphemeralVolumeSource:

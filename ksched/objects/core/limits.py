@@ -28,7 +28,7 @@ from ksched.objects.validation.quantities import (
     check_resource_name,
     overcommit_allowed,
 )
-from ksched.objects.validation.values import check_required
+from ksched.objects.validation.values import check, check_required
 
 
 class LimitRangeItem(KubeModel):
@@ -94,9 +94,7 @@ def check_limit_range(errors: FieldErrors, limit_range: LimitRange) -> None:
     seen: set[str] = set()
     for index, item in enumerate(limit_range.spec.limits):
         path, kind = f"spec.limits[{index}]", item.type or ""
-        if (problems := names.qualified_name(kind)) is not None:
-            errors.invalid(f"{path}.type", kind, problems)
-        elif "/" not in kind and kind not in _LIMIT_TYPES:
+        if check(errors, f"{path}.type", kind, names.qualified_name) and "/" not in kind and kind not in _LIMIT_TYPES:
             errors.invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified")
         errors.unique(f"{path}.type", kind, seen)
         _check_item(errors, path, item)

@@ -5,12 +5,10 @@ from typing import Any, Final
 from pydantic import Field
 
 from ksched.objects.core.defaulting import (
-    default_azure_disk,
     default_claim_spec,
-    default_rbd,
+    default_disks,
     filled,
     having,
-    host_path,
     rounded,
 )
 from ksched.objects.core.volumes import (
@@ -197,14 +195,7 @@ class PersistentVolume(KubeObject):
 
 
 def _volume_defaults(volume: PersistentVolume) -> PersistentVolume:
-    spec = having(
-        volume.spec,
-        capacity=rounded(volume.spec.capacity),
-        host_path=host_path(volume.spec.host_path),
-        iscsi=volume.spec.iscsi and filled(volume.spec.iscsi, iscsi_interface="default"),
-        rbd=volume.spec.rbd and default_rbd(volume.spec.rbd),
-        azure_disk=volume.spec.azure_disk and default_azure_disk(volume.spec.azure_disk),
-    )
+    spec = having(default_disks(volume.spec), capacity=rounded(volume.spec.capacity))
     spec = filled(spec, persistent_volume_reclaim_policy="Retain", volume_mode="Filesystem")
     return having(volume, spec=spec, status=filled(volume.status, phase="Pending"))
 

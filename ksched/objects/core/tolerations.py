@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from ksched.objects.apis.devices import DeviceTaint, DeviceToleration
     from ksched.objects.core.node import Taint
     from ksched.objects.core.pod import Toleration
 
@@ -16,7 +15,7 @@ NO_EXECUTE: Final = "NoExecute"
 TAINT_EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
-def tolerates(toleration: Toleration | DeviceToleration, taint: Taint | DeviceTaint) -> bool:
+def tolerates(toleration: Toleration, taint: Taint) -> bool:
     """Return whether ``toleration`` covers ``taint``.
 
     An empty effect covers every effect, an empty key (with Exists) every key. Operator Exists ignores the value; Equal,

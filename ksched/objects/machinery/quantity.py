@@ -185,7 +185,7 @@ def _parse_text(text: str) -> Quantity:
     base, exponent, format = _interpret(text, suffix)
     digits = int(whole + fraction)
     if base == 2:
-        nano = min(_divide_up((digits << exponent) * _NANO, 10 ** len(fraction)), _CAP_IN_NANO)
+        nano = min(_divide_away((digits << exponent) * _NANO, 10 ** len(fraction)), _CAP_IN_NANO)
         if nano < _NANO:
             format = DECIMAL_SI
     else:
@@ -220,11 +220,7 @@ def _decimal_nano(text: str, digits: int, exponent: int) -> int:
         return digits * power
     if -exponent > 2 * _EXPONENT_LIMIT:
         return 1
-    return _divide_up(digits, 10**-exponent)
-
-
-def _divide_up(dividend: int, divisor: int) -> int:
-    return -(-dividend // divisor)
+    return _divide_away(digits, 10**-exponent)
 
 
 def _divide_away(dividend: int, divisor: int) -> int:

@@ -172,14 +172,7 @@ class LabelSelectorMatcher:
 
     def with_labels(self, labels: Mapping[str, str]) -> "LabelSelectorMatcher":
         """Return a selector that also requires ``labels``. One that matches nothing is unchanged."""
-        if self._nothing or not labels:
-            return self
-        combined = LabelSelectorMatcher(None)
-        combined._nothing = False
-        combined._equal = tuple(sorted({*self._equal, *labels.items()}))
-        combined._requirements = self._requirements
-        combined.keys = tuple(sorted({*self.keys, *labels}))
-        return combined
+        return self if self._nothing or not labels else self.and_also(LabelSelectorMatcher(labels))
 
     def and_also(self, other: "LabelSelectorMatcher") -> "LabelSelectorMatcher":
         """Return the conjunction of two selectors."""

@@ -110,7 +110,11 @@ def check_claim_update(errors: FieldErrors, new: PersistentVolumeClaim, old: Per
     if size < _size(old.spec) and size <= old.status.capacity.get(_STORAGE, _NOTHING):
         errors.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
     errors.unchanged("volumeMode", new.spec.volume_mode, old.spec.volume_mode)
-    _check_attributes(errors, new, old)
+    wanted, applied = new.spec.volume_attributes_class_name, old.status.current_volume_attributes_class_name
+    if not wanted and wanted != old.spec.volume_attributes_class_name and applied is not None:
+        target = "nil" if wanted is None else "empty string"
+        why = f"update to {target} is forbidden when status.currentVolumeAttributesClassName is not nil"
+        errors.forbidden("spec.volumeAttributesClassName", why)
 
 
 def _comparable(
@@ -134,16 +138,6 @@ def _size(spec: PersistentVolumeClaimSpec) -> Quantity:
     return spec.resources.requests.get(_STORAGE, _NOTHING) if spec.resources is not None else _NOTHING
 
 
-def _check_attributes(errors: FieldErrors, new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """Allow the attributes class to be replaced but not removed."""
-    wanted = new.spec.volume_attributes_class_name
-    if wanted != old.spec.volume_attributes_class_name and old.status.current_volume_attributes_class_name is not None:
-        target = "nil" if wanted is None else "empty string"
-        if not wanted:
-            why = f"update to {target} is forbidden when status.currentVolumeAttributesClassName is not nil"
-            errors.forbidden("spec.volumeAttributesClassName", why)
-
-
 def check_claim_status(errors: FieldErrors, new: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
     """Validate the status of a claim."""
     status = new.status
@@ -165,8 +159,7 @@ def _check_quantity(errors: FieldErrors, path: str, quantity: Quantity) -> None:
 
 def _check_resource(errors: FieldErrors, path: str, name: str) -> bool:
     """Require a resource name to be ``storage`` or to have a domain."""
-    if (problems := names.qualified_name(name)) is not None:
-        errors.invalid(path, name, problems)
+    if not check(errors, path, name, names.qualified_name):
         return False
     if is_native(name) and name != _STORAGE:
         errors.unsupported(path, name, (_STORAGE,))

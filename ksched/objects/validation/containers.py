@@ -11,7 +11,6 @@ from ksched.objects.core.settings import (
     ExecAction,
     HTTPGetAction,
     Lifecycle,
-    LifecycleHandler,
     SleepAction,
     TCPSocketAction,
 )
@@ -112,12 +111,7 @@ def check_init_containers(errors: FieldErrors, path: str, spec: PodSpec, pod: Po
 
 def _check_ends(errors: FieldErrors, path: str, container: Container) -> None:
     """Forbid probes, hooks and restarting resize policies on a non-sidecar init container."""
-    for field, value in (
-        ("lifecycle", container.lifecycle),
-        ("livenessProbe", container.liveness_probe),
-        ("readinessProbe", container.readiness_probe),
-        ("startupProbe", container.startup_probe),
-    ):
+    for field, value in (("lifecycle", container.lifecycle), *_probes(container).items()):
         if value is not None:
             errors.forbidden(f"{path}.{field}", "may not be set for init containers without restartPolicy=Always")
     for index, written in enumerate(container.resize_policy):
@@ -151,9 +145,7 @@ def _check_ephemeral(errors: FieldErrors, path: str, container: EphemeralContain
         ("resizePolicy", container.resize_policy),
         ("restartPolicy", container.restart_policy),
         ("restartPolicyRules", container.restart_policy_rules),
-        ("livenessProbe", container.liveness_probe),
-        ("readinessProbe", container.readiness_probe),
-        ("startupProbe", container.startup_probe),
+        *_probes(container).items(),
         ("lifecycle", container.lifecycle),
     ):
         if value not in (None, ()) and value != {}:
@@ -193,12 +185,8 @@ def _check_ports(errors: FieldErrors, path: str, ports: tuple[ContainerPort, ...
     seen: set[str] = set()
     for index, port in enumerate(ports):
         at = f"{path}[{index}]"
-        if port.name:
-            before = len(errors)
-            check(errors, f"{at}.name", port.name, names.port_name)
-            if len(errors) == before and port.name in seen:
-                errors.duplicate(f"{at}.name", port.name)
-            seen.add(port.name)
+        if port.name and check(errors, f"{at}.name", port.name, names.port_name):
+            errors.unique(f"{at}.name", port.name, seen)
         errors.present(f"{at}.containerPort", port.container_port)
         errors.within(f"{at}.containerPort", port.container_port or None, 1, 65535)
         errors.within(f"{at}.hostPort", port.host_port or None, 1, 65535)
@@ -336,20 +324,20 @@ _SCHEMES: Final = ("HTTP", "HTTPS")
 
 def check_probes(errors: FieldErrors, path: str, container: Container) -> None:
     """Validate all probes of a container."""
-    if container.liveness_probe is not None:
-        _check_probe(errors, f"{path}.livenessProbe", container.liveness_probe)
-        _check_successes(errors, f"{path}.livenessProbe", container.liveness_probe)
-    if container.readiness_probe is not None:
-        at, seconds = f"{path}.readinessProbe", container.readiness_probe.termination_grace_period_seconds
-        _check_probe(errors, at, container.readiness_probe)
-        if seconds is not None:
-            errors.invalid(f"{at}.terminationGracePeriodSeconds", seconds, "must not be set for readinessProbes")
-    if container.startup_probe is not None:
-        _check_probe(errors, f"{path}.startupProbe", container.startup_probe)
-        _check_successes(errors, f"{path}.startupProbe", container.startup_probe)
+    for field, probe in _probes(container).items():
+        if probe is not None:
+            _check_probe(errors, f"{path}.{field}", probe, is_readiness=field == "readinessProbe")
 
 
-def _check_probe(errors: FieldErrors, path: str, probe: Probe) -> None:
+def _probes(container: Container) -> dict[str, Probe | None]:
+    return {
+        "livenessProbe": container.liveness_probe,
+        "readinessProbe": container.readiness_probe,
+        "startupProbe": container.startup_probe,
+    }
+
+
+def _check_probe(errors: FieldErrors, path: str, probe: Probe, *, is_readiness: bool) -> None:
     handlers = {"exec": probe.exec, "httpGet": probe.http_get, "tcpSocket": probe.tcp_socket, "grpc": probe.grpc}
     _check_handlers(errors, path, handlers, None)
     check_not_negative(errors, path, probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
@@ -357,10 +345,9 @@ def _check_probe(errors: FieldErrors, path: str, probe: Probe) -> None:
     seconds = probe.termination_grace_period_seconds
     if seconds is not None and seconds <= 0:
         errors.invalid(f"{path}.terminationGracePeriodSeconds", seconds, "must be greater than 0")
-
-
-def _check_successes(errors: FieldErrors, path: str, probe: Probe) -> None:
-    if probe.success_threshold not in (None, 1):
+    if is_readiness and seconds is not None:
+        errors.invalid(f"{path}.terminationGracePeriodSeconds", seconds, "must not be set for readinessProbes")
+    if not is_readiness and probe.success_threshold not in (None, 1):
         errors.invalid(f"{path}.successThreshold", probe.success_threshold, "must be 1")
 
 
@@ -369,15 +356,10 @@ def check_lifecycle(errors: FieldErrors, path: str, written: Any, grace_seconds:
     lifecycle = read(errors, path, Lifecycle, written)
     if lifecycle is None:
         return
-    if lifecycle.post_start is not None:
-        _check_hook(errors, f"{path}.postStart", lifecycle.post_start, grace_seconds)
-    if lifecycle.pre_stop is not None:
-        _check_hook(errors, f"{path}.preStop", lifecycle.pre_stop, grace_seconds)
-
-
-def _check_hook(errors: FieldErrors, path: str, hook: LifecycleHandler, grace_seconds: int | None) -> None:
-    handlers = {"exec": hook.exec, "httpGet": hook.http_get, "tcpSocket": hook.tcp_socket, "sleep": hook.sleep}
-    _check_handlers(errors, path, handlers, grace_seconds)
+    for field, hook in (("postStart", lifecycle.post_start), ("preStop", lifecycle.pre_stop)):
+        if hook is not None:
+            handlers = {"exec": hook.exec, "httpGet": hook.http_get, "tcpSocket": hook.tcp_socket, "sleep": hook.sleep}
+            _check_handlers(errors, f"{path}.{field}", handlers, grace_seconds)
 
 
 _Handler = ExecAction | HTTPGetAction | TCPSocketAction | SleepAction

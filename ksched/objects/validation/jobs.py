@@ -48,10 +48,7 @@ def check_job(errors: FieldErrors, job: Job) -> None:
     check_job_spec(errors, "spec", spec)
     if spec.selector is None:
         errors.required("spec.selector")
-        return
-    before = len(errors)
-    check_label_selector(errors, "spec.selector", spec.selector)
-    if len(errors) == before:
+    elif check_label_selector(errors, "spec.selector", spec.selector):
         check_selected(errors, "spec.template", spec.selector, spec.template)
 
 
@@ -316,16 +313,12 @@ def _check_success_rule(errors: FieldErrors, path: str, rule: SuccessPolicyRule,
 def count_indexes(text: str, completions: int) -> int:
     """Count the indexes in a text. Raise ValueError with upstream's message if malformed."""
     total, last = 0, None
-    for first, end in _intervals(text, completions):
+    for first, end in [_interval(part, completions) for part in text.split(",") if text]:
         if last is not None and last >= first:
             raise ValueError(f"non-increasing order, previous: {last}, current: {first}")
         total += end - first + 1
         last = end
     return total
-
-
-def _intervals(text: str, completions: int) -> list[tuple[int, int]]:
-    return [_interval(part, completions) for part in text.split(",")] if text else []
 
 
 def _interval(text: str, completions: int) -> tuple[int, int]:

@@ -138,10 +138,11 @@ def check_finalizer_domains(errors: FieldErrors, meta: ObjectMeta) -> None:
             errors.invalid(f"metadata.finalizers[{index}]", finalizer, WITHOUT_DOMAIN)
 
 
-def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector | None) -> None:
-    """Validate keys, operators and values of a label selector, if set."""
+def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector | None) -> bool:
+    """Validate keys, operators and values of a label selector, if set. Return whether it is well-formed."""
     if selector is None:
-        return
+        return True
+    before = len(errors)
     check_labels(errors, f"{path}.matchLabels", selector.match_labels)
     for index, requirement in enumerate(selector.match_expressions):
         at = f"{path}.matchExpressions[{index}]"
@@ -151,6 +152,7 @@ def check_label_selector(errors: FieldErrors, path: str, selector: LabelSelector
         check(errors, f"{at}.key", requirement.key or "", names.qualified_name)
         for position, value in enumerate(requirement.values):
             check(errors, f"{at}.values[{position}]", value, names.label_value)
+    return len(errors) == before
 
 
 def check_value_count(errors: FieldErrors, path: str, operator: str | None, values: tuple[str, ...]) -> None:

@@ -58,10 +58,7 @@ def check_pod_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
     spec, before = new.spec, old.spec
     if spec is before:
         return
-    for field, containers, others in (
-        ("containers", spec.containers, before.containers),
-        ("initContainers", spec.init_containers, before.init_containers),
-    ):
+    for field, containers, others in _container_lists(spec, before):
         if len(containers) != len(others):
             errors.forbidden(f"spec.{field}", "pod updates may not add or remove containers")
             return
@@ -79,6 +76,14 @@ def check_pod_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
         changes = differences(before, rest, "PodSpec")
         fields = ",".join(_UPDATABLE)
         errors.forbidden("spec", f"pod updates may not change fields other than {fields}\n{changes}")
+
+
+def _container_lists(new: PodSpec, old: PodSpec) -> list[tuple[str, tuple[Container, ...], tuple[Container, ...]]]:
+    """Return the name of each list of containers, with its new and old content."""
+    return [
+        ("containers", new.containers, old.containers),
+        ("initContainers", new.init_containers, old.init_containers),
+    ]
 
 
 def _check_deadline(errors: FieldErrors, seconds: int | None, before: int | None) -> bool:
@@ -210,13 +215,10 @@ def check_ephemeral_update(errors: FieldErrors, new: Pod, old: Pod) -> None:
 
 def check_resize(errors: FieldErrors, new: Pod, old: Pod, qos: tuple[str, str]) -> None:
     """Allow CPU and memory changes that preserve the QoS class. ``qos`` is (new, old)."""
-    if MIRROR_POD in old.metadata.annotations:
+    is_static = MIRROR_POD in old.metadata.annotations
+    if is_static or (old.spec.os is not None and old.spec.os.name == "windows"):
         errors.found.clear()
-        errors.forbidden("", "static pods cannot be resized")
-        return
-    if old.spec.os is not None and old.spec.os.name == "windows":
-        errors.found.clear()
-        errors.forbidden("", "windows pods cannot be resized")
+        errors.forbidden("", f"{'static' if is_static else 'windows'} pods cannot be resized")
         return
     if qos[0] != qos[1]:
         errors.invalid("spec", old.status.qos_class or "", "Pod QOS Class may not change as a result of resizing")
@@ -252,10 +254,7 @@ def _check_resized_pod(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> P
 
 def _check_same_containers(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> bool:
     found = len(errors)
-    for field, containers, others in (
-        ("containers", spec.containers, before.containers),
-        ("initContainers", spec.init_containers, before.init_containers),
-    ):
+    for field, containers, others in _container_lists(spec, before):
         if len(containers) != len(others):
             errors.forbidden(f"spec.{field}", f"{field} may not be added or removed on resize")
             continue
@@ -266,10 +265,7 @@ def _check_same_containers(errors: FieldErrors, spec: PodSpec, before: PodSpec) 
 
 
 def _check_resized(errors: FieldErrors, spec: PodSpec, before: PodSpec) -> None:
-    for field, containers, others in (
-        ("initContainers", spec.init_containers, before.init_containers),
-        ("containers", spec.containers, before.containers),
-    ):
+    for field, containers, others in reversed(_container_lists(spec, before)):
         for index, (container, other) in enumerate(zip(containers, others, strict=True)):
             _check_nothing_removed(errors, f"spec.{field}[{index}].resources", container, other)
     resized = []

@@ -262,9 +262,7 @@ def check_lasting(errors: FieldErrors, path: str, template: PodTemplateSpec, kin
 
 def check_selector(errors: FieldErrors, path: str, selector: LabelSelector, kind: str) -> bool:
     """Validate a controller's selector, which must not be empty. Return whether it is well-formed."""
-    before = len(errors)
-    check_label_selector(errors, path, selector)
-    valid = len(errors) == before
+    valid = check_label_selector(errors, path, selector)
     if not selector.match_labels and not selector.match_expressions:
         errors.invalid(path, {}, f"empty selector is invalid for {kind}")
     return valid

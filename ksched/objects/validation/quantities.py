@@ -48,9 +48,7 @@ def overcommit_allowed(resource: str) -> bool:
 
 def check_resource_name(errors: FieldErrors, path: str, name: str) -> None:
     """Require a standard or domain-qualified resource name."""
-    before = len(errors)
-    check(errors, path, name, names.qualified_name)
-    if len(errors) == before and "/" not in name and not _is_standard(name):
+    if check(errors, path, name, names.qualified_name) and "/" not in name and not _is_standard(name):
         errors.invalid(path, name, "must be a standard resource type or fully qualified")
 
 

@@ -48,9 +48,7 @@ def check_service(errors: FieldErrors, service: Service) -> None:
     if spec.type != EXTERNAL_NAME:
         _check_cluster_ips(errors, spec)
     for index, ip in enumerate(spec.external_ips):
-        if (problems := names.ip_address(ip)) is not None:
-            errors.invalid(f"spec.externalIPs[{index}]", ip, problems)
-        else:
+        if check(errors, f"spec.externalIPs[{index}]", ip, names.ip_address):
             check_endpoint_ip(errors, f"spec.externalIPs[{index}]", ip)
     errors.one_of("spec.type", spec.type, _TYPES)
     _check_port_numbers(errors, spec)
@@ -272,8 +270,7 @@ def _check_slice_ports(errors: FieldErrors, endpoints: EndpointSlice) -> None:
 
 def _check_endpoint(errors: FieldErrors, path: str, endpoint: Endpoint, address_type: str) -> None:
     addresses = endpoint.addresses
-    if not addresses:
-        errors.required(f"{path}.addresses", "must contain at least 1 address")
+    errors.present(f"{path}.addresses", addresses, "must contain at least 1 address")
     errors.at_most(f"{path}.addresses", addresses, _MAX_ADDRESSES)
     for index, address in enumerate(addresses):
         _check_address(errors, f"{path}.addresses", index, address, address_type)
@@ -288,10 +285,7 @@ def _check_address(errors: FieldErrors, path: str, index: int, address: str, add
     at = f"{path}[{index}]"
     if address_type == "FQDN":
         _check_domain(errors, at, address)
-    elif address_type in ("IPv4", "IPv6"):
-        if (problems := names.ip_address(address)) is not None:
-            errors.invalid(at, address, problems)
-            return
+    elif address_type in ("IPv4", "IPv6") and check(errors, at, address, names.ip_address):
         if ("IPv6" if ":" in address else "IPv4") != address_type:
             errors.invalid(path, address, f"must be an {address_type} address")
         check_endpoint_ip(errors, at, address)

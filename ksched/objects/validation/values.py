@@ -47,10 +47,12 @@ def parsed(model: type[_M], rule: Callable[[FieldErrors, str, _M], None]) -> Cal
     return check_raw
 
 
-def check(errors: FieldErrors, path: str, value: str | None, rule: NameRule) -> None:
-    """Apply a string rule from :mod:`names` or this module to ``value``, if set."""
-    if value is not None and (problems := rule(value)) is not None:
+def check(errors: FieldErrors, path: str, value: str | None, rule: NameRule) -> bool:
+    """Apply a string rule from :mod:`names` or this module to ``value``, if set. Return whether it holds."""
+    problems = None if value is None else rule(value)
+    if problems is not None:
         errors.invalid(path, value, problems)
+    return problems is None
 
 
 def check_required(errors: FieldErrors, path: str, value: str | None, rule: NameRule, detail: str = "") -> None:

@@ -255,10 +255,8 @@ def _csi(errors: FieldErrors, path: str, source: CSIVolumeSource) -> None:
     check_csi_driver(errors, f"{path}.driver", source.driver or "")
     secret = source.node_publish_secret_ref
     if secret is not None:
-        if not secret.name:
-            errors.required(f"{path}.nodePublishSecretRef.name")
-        else:
-            check(errors, f"{path}.name", secret.name, names.dns_subdomain)
+        errors.present(f"{path}.nodePublishSecretRef.name", secret.name)
+        check(errors, f"{path}.name", secret.name or None, names.dns_subdomain)
 
 
 def check_csi_driver(errors: FieldErrors, path: str, driver: str) -> None:
@@ -289,8 +287,7 @@ def _having(*required: str) -> Callable[[FieldErrors, str, Any], None]:
     def rule(errors: FieldErrors, path: str, written: Any) -> None:
         source = written if isinstance(written, Mapping) else {}
         for field in required:
-            if not source.get(field):
-                errors.required(f"{path}.{field}")
+            errors.present(f"{path}.{field}", source.get(field))
 
     return rule
 

@@ -155,9 +155,8 @@ def _check_stateful_set_strategy(errors: FieldErrors, path: str, strategy: Updat
 
 def check_daemon_set(errors: FieldErrors, spec: DaemonSetSpec) -> None:
     """Validate the spec of a DaemonSet."""
-    selector, before = spec.selector, len(errors)
-    check_label_selector(errors, "spec.selector", selector)
-    if len(errors) == before:
+    selector = spec.selector
+    if check_label_selector(errors, "spec.selector", selector):
         check_selected(errors, _PATH, selector, spec.template)
     if selector is not None and not selector.match_labels and not selector.match_expressions:
         errors.invalid("spec.selector", {}, "empty selector is invalid for daemonset")
