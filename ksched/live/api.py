@@ -298,12 +298,10 @@ class Rehearsal(RemoteApi):
         self._evicted.discard(uid)
 
     def create(self, obj: KubeObject, then: Then) -> None:
-        """Skip the creation."""
+        """Skip the write."""
         self.kernel.call(then, obj, None)
 
-    def update(self, obj: KubeObject, then: Then) -> None:
-        """Skip the update."""
-        self.kernel.call(then, obj, None)
+    update = create
 
     def patch(
         self,

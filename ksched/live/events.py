@@ -59,8 +59,7 @@ class Events(EventWriter):
             if series.count == 2:
                 self._store_count(series)
             return
-        if series is not None:
-            self._store_count(self._failures.pop(uid))
+        self.forget(uid)
         if event.kind == "Warning":
             self._failures[uid] = _Series(body, now, now)
         self._enqueue(body)
@@ -110,12 +109,12 @@ class Events(EventWriter):
             now = time.time()
             for uid, series in list(self._failures.items()):
                 if now - series.last_s > _SERIES_ENDS_S:
-                    self._store_count(self._failures.pop(uid))
+                    self.forget(uid)
                 elif now - series.stored_s > _REFRESH_S:
                     self._store_count(series)
 
     def forget(self, uid: str) -> None:
-        """End the series of a pod that was deleted."""
+        """End the series of a pod, if it has one."""
         if uid in self._failures:
             self._store_count(self._failures.pop(uid))
 

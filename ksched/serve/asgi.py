@@ -87,14 +87,10 @@ async def _body(http: HttpRequest) -> bytes:
 def _sent(response: Response) -> responses.Response:
     headers = {"Content-Type": JSON} | response.headers
     if response.stream is not None:
-        sent: responses.Response = responses.StreamingResponse(_lines(response.stream), response.status, headers)
+        lines = (json_line(event) async for event in response.stream)
+        sent: responses.Response = responses.StreamingResponse(lines, response.status, headers)
     else:
         sent = responses.Response(response.encoded(), response.status, headers)
     for warning in response.warnings:
         sent.headers.append("Warning", f"299 - {json.dumps(warning, ensure_ascii=False)}")
     return sent
-
-
-async def _lines(events: AsyncIterator[dict[str, object]]) -> AsyncIterator[bytes]:
-    async for event in events:
-        yield json_line(event)

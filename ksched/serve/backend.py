@@ -86,8 +86,7 @@ class RealTime(Pace):
     def settle(self) -> None:
         """Process due events and wake :meth:`run` for those that they schedule."""
         self._kernel.now = max(self._kernel.now, min(self._target(), self._next_time()))
-        self._kernel.drain(until=self._kernel.now)
-        self._wakeup.set()
+        super().settle()
 
     async def run(self) -> None:
         """Advance time until the server stops."""

@@ -145,7 +145,7 @@ class Cacher:
         self._next_id += 1
         watcher = Watcher(self._next_id, selection, send)
         watcher.index_value = self._index_value(selection)
-        watcher.by_index_alone = watcher.index_value is not None and selection.is_one_field
+        watcher.by_index_alone = watcher.index_value is not None and selection.is_one_test
         if self._window and self._window[-1].revision > revision:
             for change in self._window:
                 if change.revision > revision:

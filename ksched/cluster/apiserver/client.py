@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.apiserver.cacher import Watcher, WatchEvent
 from ksched.cluster.apiserver.deletion import DeleteOptions
-from ksched.cluster.apiserver.errors import ApiError, Then
+from ksched.cluster.apiserver.errors import ApiError, Then, ignore
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.apiserver.outages import Outage, Unreachable
 from ksched.cluster.apiserver.selection import Selection
@@ -154,7 +154,7 @@ class Client:
 
     def collect(self, obj: KubeObject) -> None:
         """Remove an object that has ended (garbage collection), unless it has changed since."""
-        self._verbs.collect(obj, _ignore)
+        self._verbs.collect(obj, ignore)
 
     def bind(
         self,
@@ -239,7 +239,7 @@ class Client:
 
     def _reply(self, then: Then | None) -> Then:
         """Return the callback for the api-server: it sends the answer to ``then`` with the ``response`` delay."""
-        return _ignore if then is None else partial(self._answer, then)
+        return ignore if then is None else partial(self._answer, then)
 
     def _answer(self, then: Then, result: Any, error: ApiError | None) -> None:
         if self._outage is None or type(error) is Unreachable:
@@ -297,10 +297,6 @@ class _Unreached:
             self._outage.hold(lambda: getattr(self._client._verbs, verb)(*args), partial(args[-1], None))
 
         return wait
-
-
-def _ignore(result: Any, error: ApiError | None) -> None:
-    """Discard the response to a call without ``then``."""
 
 
 RETRY = SECOND

@@ -57,6 +57,10 @@ Then = Callable[[Any, ApiError | None], object]
 """Called as ``then(result, error)``; exactly one of the two is None."""
 
 
+def ignore(result: Any, error: Exception | None) -> None:
+    """Discard an answer."""
+
+
 def object_details(resource: str, name: str | None) -> dict[str, Any]:
     """Which object an error is about; ``resource`` is a plural or a kind, with its group if it has one."""
     kind, _, group = resource.partition(".")
@@ -96,6 +100,11 @@ def invalid_value(kind: str, name: str, path: str, value: object, why: str) -> A
     violated = FieldErrors()
     violated.invalid(path, value, why)
     return invalid(kind, name, violated)
+
+
+def negative_replicas(name: str, replicas: int) -> ApiError:
+    """Refused by the scale subresource."""
+    return invalid_value("Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0")
 
 
 def invalid(kind: str, name: str, violated: FieldErrors) -> ApiError:

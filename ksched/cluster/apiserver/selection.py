@@ -80,21 +80,13 @@ class FieldSelector:
 
     def exact(self, field: str) -> str | None:
         """The value ``field`` is required to equal, if there is such a requirement."""
-        for name, _, value in self._equal:
-            if name == field:
-                return value
-        return None
-
-    @property
-    def is_one_equality(self) -> bool:
-        """True when one field must equal one value and that is all."""
-        return len(self._equal) == 1 and not self._not_equal
+        return next((value for name, _, value in self._equal if name == field), None)
 
 
 class Selection:
     """The parameters of a list or watch. Raises ApiError 400 for selectors that make no sense."""
 
-    __slots__ = ("by_namespace_alone", "everything", "fields", "is_one_field", "matches", "namespace")
+    __slots__ = ("by_namespace_alone", "everything", "fields", "is_one_test", "matches", "namespace")
 
     def __init__(
         self,
@@ -113,7 +105,7 @@ class Selection:
             tests.append(lambda obj: selected(obj.metadata.labels))
         self.everything = not tests
         self.by_namespace_alone = not field_selector and label_selector is None
-        self.is_one_field = self.fields is not None and self.fields.is_one_equality and len(tests) == 1
+        self.is_one_test = len(tests) == 1
         # Called for every change and watch: a single test needs no loop around it.
         self.matches: Predicate = tests[0] if len(tests) == 1 else _all_of(tests)
         """Whether an object is selected."""

@@ -349,12 +349,7 @@ class ApiServer:
             then(None, errors.no_subresource(resource.name, SCALE))
             return
         if replicas < 0:
-            then(
-                None,
-                errors.invalid_value(
-                    "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
-                ),
-            )
+            then(None, errors.negative_replicas(name, replicas))
             return
 
         def scaled(obj: Any) -> Any:
@@ -413,9 +408,7 @@ class ApiServer:
         then: Then,
         subresource: str | None,
     ) -> None:
-        parts = resource.kind.subresources
-        # Kinds that are only stored declare status and scale alone; one of them has an approval.
-        if subresource is not None and subresource not in parts and subresource != updates.APPROVAL:
+        if subresource is not None and subresource not in resource.kind.subresources:
             then(None, errors.no_subresource(resource.name, subresource))
             return
         if resource.namespaced and not namespace:
@@ -425,7 +418,7 @@ class ApiServer:
             wanted = change(current)
             if wanted is current:
                 return current
-            if subresource in (STATUS, updates.APPROVAL):
+            if subresource == STATUS:
                 return updates.with_status(resource.kind, current, wanted)
             if subresource in updates.PARTS:
                 new = updates.with_part(resource.kind, current, wanted, subresource)

@@ -48,10 +48,9 @@ class ServiceAllocator:
         return (other.spec for other in self._services() if other.metadata.uid != service.metadata.uid)
 
     def _with_address(self, service: Service, spec: ServiceSpec) -> ServiceSpec:
-        if spec.cluster_ip == HEADLESS:
-            return spec
         if spec.cluster_ip:
-            self._check_address(service, spec)
+            if spec.cluster_ip != HEADLESS:
+                self._check_address(service, spec)
             return spec
         if self._dry_run:
             address = str(ADDRESSES[0])
@@ -77,14 +76,14 @@ class ServiceAllocator:
         taken: set[tuple[int | None, Any]] = {
             (port.node_port, port.protocol) for other in self._others(service) for port in other.ports if port.node_port
         }
-        free = iter(NODE_PORTS)
+        free, named = iter(NODE_PORTS), {port.node_port for port in spec.ports}
         wants = spec.type != LOAD_BALANCER or spec.allocate_load_balancer_node_ports is not False
         ports: list[ServicePort] = []
         for index, port in enumerate(spec.ports):
             if port.node_port:
                 self._check_port(service, f"spec.ports[{index}].nodePort", port, taken)
             elif wants:
-                number = next(n for n in free if (n, port.protocol) not in taken and not _names(spec, n))
+                number = next(n for n in free if (n, port.protocol) not in taken and n not in named)
                 port = port.replaced(node_port=number)
             taken.add((port.node_port, port.protocol))
             ports.append(port)
@@ -98,10 +97,6 @@ class ServiceAllocator:
             _refuse(service, path, port.node_port, _PORT_RANGE)
         if (port.node_port, port.protocol) in taken:
             _refuse(service, path, port.node_port, "provided port is already allocated")
-
-
-def _names(spec: ServiceSpec, number: int) -> bool:
-    return any(port.node_port == number for port in spec.ports)
 
 
 def _with_families(service: Service) -> ServiceSpec:

@@ -144,13 +144,16 @@ class Eviction:
 
     def _ask_budgets(self, pod: Pod) -> None:
         every = self._api.lookup.every("poddisruptionbudgets.policy", self._namespace)
-        budgets = [budget for budget in every if _covers(budget, pod)]
+        budgets = [
+            budget for budget in every if LabelSelectorMatcher(budget.spec.selector).matches(pod.metadata.labels)
+        ]
+        ready = condition_of(pod.status.conditions, "Ready")
         if len(budgets) > 1:
             why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
             self._then(None, errors.internal(why))
         elif not budgets:
             self._remove(self._options, self._then)
-        elif not _is_ready(pod) and _lets_unready_go(budgets[0]):
+        elif (ready is None or ready.status != "True") and _lets_unready_go(budgets[0]):
             name = budgets[0].name
             self._remove_unchanged(pod, lambda: self._then(None, _not_observed(name)))
         else:
@@ -256,16 +259,6 @@ def _forbidden(budget: PodDisruptionBudget, message: str, why: str) -> ApiError:
     cause = f"The disruption budget {budget.name} does not allow evicting pods currently: {why}"
     error.details = (error.details or {}) | {"causes": [{"reason": _CAUSE, "message": cause}]}
     return error
-
-
-def _is_ready(pod: Pod) -> bool:
-    condition = condition_of(pod.status.conditions, "Ready")
-    return condition is not None and condition.status == "True"
-
-
-def _covers(budget: PodDisruptionBudget, pod: Pod) -> bool:
-    selector = budget.spec.selector
-    return selector is not None and LabelSelectorMatcher(selector).matches(pod.metadata.labels)
 
 
 def _lets_unready_go(budget: PodDisruptionBudget) -> bool:

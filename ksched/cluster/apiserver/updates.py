@@ -84,10 +84,6 @@ _KEPT_WITH_STATUS = {
 """Exceptions by kind (the strategies' PrepareForUpdate)."""
 
 
-def _with_spec(wanted: Any, current: Any) -> Any:
-    return current.replaced(spec=wanted.spec)
-
-
 def _resized(wanted: Pod, current: Pod) -> Pod:
     """``current`` with the resources of ``wanted``; that itself if its containers are others, which is refused."""
     new, old = wanted.spec, current.spec
@@ -122,15 +118,9 @@ def _with_resources_of(new: tuple[Container, ...], old: tuple[Container, ...]) -
     )
 
 
-def _no_rule(errors: FieldErrors, new: Any, old: Any) -> None:
-    """Accept any change; only the resulting object is validated."""
-
-
-APPROVAL = "approval"
-"""The subresource of certificate signing requests that sets conditions of their status."""
 PARTS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[FieldErrors, Any, Any], None]]] = {
     "ephemeralcontainers": (_with_ephemeral_containers, check_ephemeral_update),
-    "finalize": (_with_spec, _no_rule),
+    "finalize": (lambda wanted, current: current.replaced(spec=wanted.spec), lambda errors, new, old: None),
     "resize": (_resized, _check_resized),
 }
 """Subresources that change part of the spec, with their merge and validation functions."""
@@ -173,15 +163,11 @@ def updated(kind: Kind[Any], current: Any, wanted: Any) -> Any:
         wanted = kind.prepare_update(wanted, current)
     if kind.changed(kind.generation, current, wanted):
         wanted = wanted.replaced(metadata=wanted.metadata.replaced(generation=(old.generation or 0) + 1))
-    if content_changed or _metadata_changed(wanted.metadata, old):
+    if content_changed or any(getattr(wanted.metadata, name) != getattr(old, name) for name in _ALL_BUT_MANAGERS):
         check(wanted, current)
     if ready_to_remove(wanted) and not ready_to_remove(current):
         return Remove(wanted)
     return current if wanted == current else wanted
-
-
-def _metadata_changed(new: Any, old: Any) -> bool:
-    return any(getattr(new, field) != getattr(old, field) for field in _CHECKED_FIELDS)
 
 
 def _content(obj: KubeObject) -> dict[str, Any]:
@@ -191,7 +177,6 @@ def _content(obj: KubeObject) -> dict[str, Any]:
 
 
 _NOT_CONTENT = frozenset({"api_version", "kind", "metadata", "status"})
-_CHECKED_FIELDS = ("labels", "annotations", "owner_references", "finalizers")
 _SYSTEM_FIELDS = (
     "name",
     "namespace",

@@ -106,10 +106,8 @@ class _Decoder:
             return None
         if nature == STRUCT:
             return self._read_struct(value, go_type)
-        if nature == LIST:
-            return self._read_list(value, go_type)
-        if nature == MAP:
-            return self._read_map(value, go_type)
+        if nature in (LIST, MAP):
+            return self._read_collection(value, go_type)
         if nature == ANY:
             return value
         if nature in (TEXT, NUMBER, BOOL):
@@ -144,32 +142,21 @@ class _Decoder:
         del self._fields[depth:]
         return read
 
-    def _read_list(self, value: Any, go_type: Type) -> Any:
+    def _read_collection(self, value: Any, go_type: Type) -> Any:
         assert go_type.item is not None
-        if not isinstance(value, list):
+        if not isinstance(value, list if go_type.nature == LIST else dict):
             return self._mistaken(value, go_type)
-        found = []
-        for index, item in enumerate(value):
-            self._path.append(f"[{index}]")
-            found.append(self._read_item(item, go_type.item))
-            self._path.pop()
-        return found
-
-    def _read_map(self, value: Any, go_type: Type) -> Any:
-        assert go_type.item is not None
-        if not isinstance(value, dict):
-            return self._mistaken(value, go_type)
-        found = {}
-        for key, item in value.items():
-            self._path.append(f".{key}")
-            found[key] = self._read_item(item, go_type.item)
-            self._path.pop()
+        if isinstance(value, list):
+            return [self._read_item(f"[{index}]", item, go_type.item) for index, item in enumerate(value)]
+        found = {key: self._read_item(f".{key}", item, go_type.item) for key, item in value.items()}
         self._note_duplicates(value)
         return found
 
-    def _read_item(self, item: Any, go_type: Type) -> Any:
+    def _read_item(self, step: str, item: Any, go_type: Type) -> Any:
         """Decode a list or map entry, where null means the zero value."""
+        self._path.append(step)
         read = self.read(item, go_type)
+        self._path.pop()
         if read is None and not go_type.is_pointer:
             return {} if go_type.nature == STRUCT else ZERO.get(go_type.nature)
         return read
@@ -260,24 +247,12 @@ def _time(text: str, *, micro: bool) -> str:
 
 def _unparsed(text: str, layout: str) -> tuple[str, str]:
     """Return the remaining text and the layout element at which Go's time.Parse fails."""
-    parts = ["2006", "-", "01", "-", "02", "T", "15", ":", "04", ":", "05"]
-    if layout == _MICROSECONDS:
-        parts.append(".000000")
-    parts.append("Z07:00")
-    rest = text
-    for part in parts:
-        if part[0].isdigit():
-            fits = len(rest) >= len(part) and rest[: len(part)].isdigit()
-        elif part == ".000000":
-            fits = rest[:1] == "." and rest[1:7].isdigit() and len(rest) >= 7
-        elif part == "Z07:00":
-            fits = rest[:1] in ("Z", "+", "-")
-        else:
-            fits = rest.startswith(part)
-        if not fits:
-            return rest, part
-        rest = rest[len(part) :]
-    return rest, ""
+    for part in re.findall(r"Z.*|\.?\d+|.", layout):
+        pattern = "[Z+-]" if part[0] == "Z" else re.sub(r"\d", r"\\d", re.escape(part))
+        if not re.match(pattern, text):
+            return text, part
+        text = text[len(part) :]
+    return text, ""
 
 
 def conversion_error(value: Any, go_type: Type) -> str | None:

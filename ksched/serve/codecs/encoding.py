@@ -96,17 +96,12 @@ class _Dumper(yaml.SafeDumper):
 
 def _text(dumper: _Dumper, text: str) -> yaml.Node:
     """Represent a multi-line string as a block, and double-quote one that would parse as another type."""
-    style = None
+    style, tag = None, dumper.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
     if "\n" in text:
         style = "|"
-    elif _OTHER_TYPES.fullmatch(text) or _resolved(dumper, text) != _TEXT_TAG:
+    elif _OTHER_TYPES.fullmatch(text) or tag != _TEXT_TAG:
         style = '"'
     return dumper.represent_scalar(_TEXT_TAG, text, style)
-
-
-def _resolved(dumper: _Dumper, text: str) -> Any:
-    """Return the tag that the unquoted text resolves to."""
-    return dumper.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
 
 
 def _map(dumper: _Dumper, value: dict[str, Any]) -> yaml.Node:

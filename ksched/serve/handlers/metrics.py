@@ -26,7 +26,6 @@ _GROUP, _VERSION = "metrics.k8s.io", "v1beta1"
 _API: Final = f"{_GROUP}/{_VERSION}"
 PREFIX: Final = f"/apis/{_API}/"
 _RESOURCES = ("cpu", "memory")
-_NANO_OF_MILLI = 10**6
 _LOADED = (Deployment, ReplicaSet, StatefulSet)
 """Kinds whose annotations may state a load."""
 
@@ -125,10 +124,7 @@ class Metrics:
 
 
 def _requested(pod: Pod) -> Usage:
-    requests = {
-        container.name or "": {} if container.resources is None else container.resources.requests
-        for container in pod.spec.containers
-    }
+    requests = {container.name or "": container.resources.requests for container in pod.spec.containers}
     return {
         name: {resource: requested[resource].milli_value() if resource in requested else 0 for resource in _RESOURCES}
         for name, requested in requests.items()
@@ -147,4 +143,4 @@ def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod,
 
 
 def _quantities(usage: Mapping[str, int]) -> dict[str, str]:
-    return {resource: str(Quantity(usage.get(resource, 0) * _NANO_OF_MILLI)) for resource in _RESOURCES}
+    return {resource: str(Quantity.of_milli(usage.get(resource, 0))) for resource in _RESOURCES}

@@ -62,7 +62,7 @@ class Pages:
                 raise
         else:
             self._keep(token, snapshot)  # the client may ask again
-        offset = next((i for i, item in enumerate(snapshot.items) if _sort_key(item) > start), len(snapshot.items))
+        offset = next((i for i, item in enumerate(snapshot.items) if item.key > start), len(snapshot.items))
         return self.cut(snapshot, offset, selection, limit)
 
     def cut(self, snapshot: ObjectList, offset: int, selection: Selection, limit: int) -> Page:
@@ -71,7 +71,7 @@ class Pages:
         found: list[Any] = []
         for index in range(offset, len(items)):
             if limit and len(found) == limit:
-                token = _write(version, _sort_key(items[index - 1]))
+                token = _write(version, items[index - 1].key)
                 self._keep(token, snapshot)
                 return Page(found, version, token, len(items) - index)
             if selection.matches(items[index]):
@@ -82,12 +82,6 @@ class Pages:
         self._snapshots[token] = snapshot
         if len(self._snapshots) > _MAX_SNAPSHOTS:
             self._snapshots.popitem(last=False)
-
-
-def _sort_key(obj: Any) -> str:
-    """Return an object's sort key in a list."""
-    meta = obj.metadata
-    return f"{meta.namespace}/{meta.name}" if meta.namespace else str(meta.name)
 
 
 def _write(version: str, after: str) -> str:

@@ -31,7 +31,7 @@ class RequestHandler:
         if any(scheduler.objects.pod_groups is not None for scheduler in backend.cluster.schedulers):
             serve_pod_groups(self.catalogue)
             extensions.append(GROUP)
-        self.definitions = Definitions(backend.api, backend.cluster.clock, self.catalogue, extensions)
+        self.definitions = Definitions(backend.api, self.catalogue, extensions)
         install_definition(backend.cluster)
         self.reader = Reader(backend)
         writer = Writer(backend, self.reader)
@@ -117,7 +117,7 @@ class RequestHandler:
         if watch:
             rest = rest[1:]
         namespace = None
-        if len(rest) >= 3 and rest[0] == "namespaces" and not _is_part_of_namespace(rest):
+        if len(rest) >= 3 and rest[0] == "namespaces" and rest[2:] not in (["status"], ["finalize"]):
             namespace, rest = rest[1], rest[2:]
         if not rest or len(rest) > 3:
             raise not_served()
@@ -147,7 +147,3 @@ _WHOLE = ("status", "finalize", "approval", "ephemeralcontainers", "resize")
 """Subresources that accept and return the whole object."""
 _PARTS_OF_STATUS = {"approval": "status"}
 """Subresources for conditions that upstream restricts to some users. They are unrestricted here."""
-
-
-def _is_part_of_namespace(rest: list[str]) -> bool:
-    return len(rest) == 3 and rest[2] in ("status", "finalize")

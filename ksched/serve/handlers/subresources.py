@@ -60,9 +60,7 @@ async def _set_scale(
         scale = wanted(scale_of(served, current))
         replicas = (scale.get("spec") or {}).get("replicas") or 0
         if replicas < 0:
-            raise errors.invalid_value(
-                "Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0"
-            )
+            raise errors.negative_replicas(name, replicas)
         meta = scale.get("metadata") or {}
         given = current.metadata.replaced(resource_version=meta.get("resourceVersion"), uid=meta.get("uid"))
         api.check_preconditions(current.replaced(metadata=given), current)
@@ -82,8 +80,7 @@ async def bind(backend: Backend, target: Target, request: Request) -> Response:
     violated = FieldErrors()
     if node.get("kind") not in (None, "", "Node"):
         violated.unsupported("target.kind", node["kind"], ("Node", "<empty>"))
-    if not node.get("name"):
-        violated.required("target.name")
+    violated.present("target.name", node.get("name"))
     if violated:
         raise errors.internal(violated.text)
     api = backend.writing(dry_run=options.dry_run)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver import errors
@@ -41,8 +42,7 @@ def write_options(request: Request, kind: str) -> WriteOptions:
     violated = FieldErrors()
     dry_run = _check_dry_run(violated, request.query.get("dryRun", []))
     validation = request.option("fieldValidation") or ""
-    if validation not in _VALIDATIONS:
-        violated.unsupported("fieldValidation", validation, _VALIDATIONS)
+    violated.one_of("fieldValidation", validation, _VALIDATIONS)
     if violated:
         raise errors.invalid(f"{kind}.meta.k8s.io", "", violated)
     return WriteOptions(dry_run, validation or "Warn")
@@ -254,9 +254,7 @@ def _read(served: Served, request: Request, options: WriteOptions) -> tuple[dict
 
 
 def _answered(form: Form, served: Served, code: int, obj: Any, warnings: list[str]) -> Response:
-    response = form.response(code, served, [served.encode(obj)], None)
-    response.warnings += warnings
-    return response
+    return replace(form.response(code, served, [served.encode(obj)], None), warnings=warnings)
 
 
 def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
@@ -357,6 +355,4 @@ def answer_review(served: Served, request: Request) -> Response:
     question, warnings = _read(served, request, options)
     document = {"kind": resource.kind, "apiVersion": resource.api_version} | question
     reply = encode(document | {"status": REVIEWS[resource.kind]}, served.go_type)
-    response = form.response(201, served, [reply], None)
-    response.warnings += warnings
-    return response
+    return replace(form.response(201, served, [reply], None), warnings=warnings)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 Container = dict[str, Any] | list[Any]
@@ -31,18 +32,18 @@ def _applied(document: Any, operation: dict[str, Any]) -> Any:
     path, value = _path(operation, "path"), operation.get("value")
     match operation.get("op"):
         case "add":
-            return _added(document, path, value)
+            return _edited(document, path, partial(_add, value))
         case "remove":
             return _edited(document, path, _delete)
         case "replace" if path:
-            return _replaced(document, path, value)
+            return _edited(document, path, partial(_put, value))
         case "replace" if isinstance(value, dict | list):
             return value
         case "move":
             start = _path(operation, "from")
-            return _added(_edited(document, start, _delete), path, _found(document, start))
+            return _edited(_edited(document, start, _delete), path, partial(_add, _found(document, start)))
         case "copy":
-            return _added(document, path, _found(document, _path(operation, "from")))
+            return _edited(document, path, partial(_add, _found(document, _path(operation, "from"))))
         case "test":
             found = _found(document, path) if path else document
             # 1, 1.0 and true are different JSON values, but equal in Python.
@@ -75,26 +76,20 @@ def _edited(node: Any, path: list[str], edit: Callable[[Any, str], None]) -> Any
     return node
 
 
-def _added(document: Any, path: list[str], value: Any) -> Any:
-    def add(container: Container, key: str) -> None:
-        if isinstance(container, dict):
-            container[key] = value
-        elif key == "-":
-            container.append(value)
-        else:
-            container.insert(_index(key, len(container) + 1), value)
-
-    return _edited(document, path, add)
+def _add(value: Any, container: Container, key: str) -> None:
+    if isinstance(container, dict):
+        container[key] = value
+    elif key == "-":
+        container.append(value)
+    else:
+        container.insert(_index(key, len(container) + 1), value)
 
 
-def _replaced(document: Any, path: list[str], value: Any) -> Any:
-    def put(container: Container, key: str) -> None:
-        if isinstance(container, list):
-            container[_index(key, len(container))] = value
-        else:
-            container[key] = value
-
-    return _edited(document, path, put)
+def _put(value: Any, container: Container, key: str) -> None:
+    if isinstance(container, list):
+        container[_index(key, len(container))] = value
+    else:
+        container[key] = value
 
 
 def _delete(container: Container, key: str) -> None:

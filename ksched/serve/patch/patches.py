@@ -87,15 +87,13 @@ class Patch:
         try:
             value, unknown = _read(found, served)
         except GoError as error:
-            raise self._invalid(found, self._describe_error(found, served.go_type, error)) from None
+            # Strategic patches are converted without going through JSON.
+            why = conversion_error(found, served.go_type) if self._form == STRATEGIC_PATCH else None
+            raise self._invalid(found, why or str(error)) from None
         strict_errors = self._strict_errors + (sorted(unknown) if self._form == STRATEGIC_PATCH else unknown)
         if strict_errors and validation == "Strict":
             raise self._invalid(found, f"strict decoding error: {', '.join(strict_errors)}")
         return value, [] if validation == "Ignore" else strict_errors
-
-    def _describe_error(self, found: dict[str, Any], go_type: Type, error: GoError) -> str:
-        """Describe why a patched object is invalid. Strategic patches are converted without going through JSON."""
-        return (self._form == STRATEGIC_PATCH and conversion_error(found, go_type)) or str(error)
 
     def _invalid(self, found: Any, why: str) -> ApiError:
         text = shown(self.value) if self._form == STRATEGIC_PATCH else json.dumps(found, separators=(",", ":"))

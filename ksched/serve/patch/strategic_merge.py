@@ -8,6 +8,7 @@ removes scalars.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.errors import ApiError, bad_request, internal
@@ -44,7 +45,8 @@ def merge(original: Object, patch: Object, go_type: Type) -> Object:
         elif _kind(merged.get(key)) != _kind(value):
             _put(merged, key, value)
         elif isinstance(value, dict):
-            merged[key] = _merged_object(merged[key], value, _member(go_type, key))
+            member = _member(go_type, key)
+            merged[key] = value if member.strategy == "replace" else merge(merged[key], value, member.type)
         elif isinstance(value, list):
             merged[key] = _merged_list(merged[key], value, _member(go_type, key)).items
         else:
@@ -91,10 +93,6 @@ def _member(go_type: Type, name: str) -> _Member:
     return _Member(held or field.type, strategy, field.merge_key)
 
 
-def _merged_object(original: Object, patch: Object, member: _Member) -> Object:
-    return patch if member.strategy == "replace" else merge(original, patch, member.type)
-
-
 class _Merged(NamedTuple):
     """A merged list, and the order its items had in the stored one."""
 
@@ -116,12 +114,12 @@ def _merged_list(original: list[Any], patch: list[Any], member: _Member) -> _Mer
     merged = list(kept)
     for item in changed:
         value = _key_of(item, member.merge_key)
-        place = _place(merged, member.merge_key, value)
+        place = next((index for index, there in enumerate(merged) if there.get(member.merge_key) == value), None)
         if place is None:
             merged.append(item)
         else:
             merged[place] = merge(merged[place], item, member.type)
-    key = _key_getter(member.merge_key)
+    key = partial(_key_of, merge_key=member.merge_key)
     # Upstream deletes in place: new items that take the places of deleted ones count as stored.
     server_order = [*kept, *merged[len(kept) : len(original)]]
     return _Merged(_in_order(merged, changed, kept, key), server_order)
@@ -153,7 +151,7 @@ def _merge_in_order(merged: Object, patch: Object, name: str, order: Any, go_typ
             raise internal(f"expected a []interface {{}}, but received a {_go_type(part)}")
     there, wanted = merged.get(name), patch.get(name)
     member = _member(go_type, name)
-    key = _key_getter(member.merge_key) if member.merge_key else _itself
+    key = partial(_key_of, merge_key=member.merge_key) if member.merge_key else _itself
     _check_order(wanted or [], order, key)
     if there is None and wanted is None:
         return
@@ -202,18 +200,10 @@ def _itself(item: Any) -> Any:
     return item
 
 
-def _key_getter(merge_key: str) -> Callable[[Any], Any]:
-    return lambda item: _key_of(item, merge_key)
-
-
 def _key_of(item: Object, merge_key: str) -> Any:
     if merge_key not in item:
         raise internal(f"map: {shown(item)} does not contain declared merge key: {merge_key}")
     return item[merge_key]
-
-
-def _place(items: list[Any], merge_key: str, value: Any) -> int | None:
-    return next((index for index, item in enumerate(items) if item.get(merge_key) == value), None)
 
 
 def _holds_objects(*lists: list[Any]) -> bool:

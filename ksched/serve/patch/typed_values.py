@@ -227,7 +227,7 @@ def step_of(item: Any, shape: Shape) -> str:
     if shape.nature == SET:
         if item is None or isinstance(item, dict | list):
             raise Undivided(_NO_MEMBERS[type(item)])
-        return _value_step(item)
+        return _step((), item)
     if not isinstance(item, dict):
         what = "a null element" if item is None else "non-map elements"
         raise Undivided(f"associative list with keys may not have {what}")
@@ -240,7 +240,7 @@ def step_of(item: Any, shape: Shape) -> str:
         )
     values = [item.get(key, shape.defaults.get(key)) for key in keys]
     try:
-        return _key_step(keys, *values)
+        return _step(keys, *values)
     except TypeError:  # A key that is no scalar.
         return f"k:{go_json(dict(zip(keys, values, strict=True)))}"
 
@@ -252,14 +252,10 @@ _NO_MEMBERS: dict[type, str] = {
 }
 
 
-@lru_cache(1 << 14, typed=True)
-def _value_step(value: str | float) -> str:
-    return f"v:{go_json(value)}"
-
-
-@lru_cache(1 << 14, typed=True)
-def _key_step(keys: tuple[str, ...], *values: Any) -> str:
-    return f"k:{go_json(dict(zip(keys, values, strict=True)))}"
+@lru_cache(1 << 15, typed=True)
+def _step(keys: tuple[str, ...], *values: Any) -> str:
+    """Return the path element of the entry with these keys, or without any of the one value."""
+    return f"k:{go_json(dict(zip(keys, values, strict=True)))}" if keys else f"v:{go_json(values[0])}"
 
 
 def mistakes(value: Any, shape: Shape) -> str:

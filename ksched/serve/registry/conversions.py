@@ -105,15 +105,10 @@ _EVENT_FIELDS = {
 _CORE_EVENT_FIELDS = {core: name for name, core in _EVENT_FIELDS.items()}
 
 
-def _stored_event(document: Document) -> Document:
-    renamed = {_EVENT_FIELDS.get(name, name): value for name, value in document.items()}
-    return renamed | {"apiVersion": "v1"}
-
-
-def _newer_event(document: Document) -> Document:
-    return {_CORE_EVENT_FIELDS.get(name, name): value for name, value in document.items()}
+def _renamed(names: dict[str, str], document: Document) -> Document:
+    return {names.get(name, name): value for name, value in document.items()}
 
 
 _EVENT, _AUTOSCALER = ("events.k8s.io/v1", "Event"), ("autoscaling/v1", "HorizontalPodAutoscaler")
-_TO_STORED = {_EVENT: _stored_event, _AUTOSCALER: to_v2}
-_FROM_STORED = {_EVENT: _newer_event, _AUTOSCALER: from_v2}
+_TO_STORED = {_EVENT: lambda event: _renamed(_EVENT_FIELDS, event) | {"apiVersion": "v1"}, _AUTOSCALER: to_v2}
+_FROM_STORED = {_EVENT: lambda event: _renamed(_CORE_EVENT_FIELDS, event), _AUTOSCALER: from_v2}

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from ksched.cluster.apiserver.cacher import DELETED, WatchEvent
 from ksched.cluster.apiserver.deletion import DeleteOptions
+from ksched.cluster.apiserver.errors import ignore
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.clock import Clock
 from ksched.cluster.cluster import Cluster
 from ksched.framework.events import COSCHEDULING_GROUP_CHANGE
 from ksched.objects import PodGroup, Workload
@@ -31,11 +31,8 @@ from ksched.serve.registry.resources import Catalogue
 class Definitions:
     """The definitions of one API server. ``extensions`` describes groups served by aggregated servers."""
 
-    def __init__(
-        self, api: ApiServer, clock: Clock, catalogue: Catalogue, extensions: Sequence[dict[str, Any]] = ()
-    ) -> None:
+    def __init__(self, api: ApiServer, catalogue: Catalogue, extensions: Sequence[dict[str, Any]] = ()) -> None:
         self._api = api
-        self._clock = clock
         self._catalogue = catalogue
         self._defined: dict[str, CustomResourceDefinition] = {}
         self._extensions = extensions
@@ -67,7 +64,7 @@ class Definitions:
         self._defined[definition.name] = definition
         self._publish()
         if not (definition.status or {}).get("conditions"):
-            self._api.patch(CustomResourceDefinition, None, definition.name, self._established, "status", None, _ignore)
+            self._api.patch(CustomResourceDefinition, None, definition.name, self._established, "status", None, ignore)
 
     def _forget(self, definition: CustomResourceDefinition) -> None:
         """Unregister the definition's resources and delete their objects."""
@@ -83,7 +80,7 @@ class Definitions:
     def _delete_all(self, model: Any) -> None:
         def delete(page: Any, _: Any) -> None:
             for obj in page.items:
-                self._api.delete(model, obj.metadata.namespace, obj.name, DeleteOptions(), _ignore)
+                self._api.delete(model, obj.metadata.namespace, obj.name, DeleteOptions(), ignore)
 
         self._api.page_cached(model, Selection(model), delete)
 
@@ -92,7 +89,7 @@ class Definitions:
 
     def _established(self, definition: CustomResourceDefinition) -> CustomResourceDefinition:
         """Mark the definition as established, assuming that its names do not conflict."""
-        now = self._clock.timestamp()
+        now = self._api.clock.timestamp()
         conditions = [
             {"type": kind, "status": "True", "lastTransitionTime": now, "reason": reason, "message": message}
             for kind, reason, message in (
@@ -102,10 +99,6 @@ class Definitions:
         ]
         accepted = {"conditions": conditions, "acceptedNames": definition.spec["names"]}
         return definition.replaced(status=(definition.status or {}) | accepted)
-
-
-def _ignore(result: Any, error: Any) -> None:
-    """Discard a result that the next watch event also delivers."""
 
 
 _VERBS: Final = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
@@ -148,4 +141,4 @@ def install_definition(cluster: Cluster) -> None:
     definition = CustomResourceDefinition.model_validate(
         {"metadata": {"name": f"{model.PLURAL}.{group}"}, "spec": spec}
     )
-    cluster.api.create(definition, _ignore)  # a snapshot may have brought it
+    cluster.api.create(definition, ignore)  # a snapshot may have brought it

@@ -12,32 +12,28 @@ _DAY = 24 * _HOUR
 _YEAR = 365 * _DAY
 
 
+_UNITS = {"s": 1, "m": _MINUTE, "h": _HOUR, "d": _DAY, "y": _YEAR}
+_SHOWN = {
+    2 * _MINUTE: "s",
+    10 * _MINUTE: "ms",
+    3 * _HOUR: "m",
+    8 * _HOUR: "hm",
+    2 * _DAY: "h",
+    8 * _DAY: "dh",
+    2 * _YEAR: "d",
+    8 * _YEAR: "yd",
+}
+"""The one or two units of a duration below each bound."""
+
+
 def human_duration(seconds: int) -> str:
     """Format a duration like apimachinery's duration.HumanDuration: ``45s``, ``3m20s``, ``7d``."""
     if seconds < -1:
         return "<invalid>"
-    if seconds < 2 * _MINUTE:
-        return f"{max(seconds, 0)}s"
-    if seconds < 10 * _MINUTE:
-        return _in_two(seconds, _MINUTE, "m", 1, "s")
-    if seconds < 3 * _HOUR:
-        return f"{seconds // _MINUTE}m"
-    if seconds < 8 * _HOUR:
-        return _in_two(seconds, _HOUR, "h", _MINUTE, "m")
-    if seconds < 2 * _DAY:
-        return f"{seconds // _HOUR}h"
-    if seconds < 8 * _DAY:
-        return _in_two(seconds, _DAY, "d", _HOUR, "h")
-    if seconds < 2 * _YEAR:
-        return f"{seconds // _DAY}d"
-    if seconds < 8 * _YEAR:
-        return _in_two(seconds, _YEAR, "y", _DAY, "d")
-    return f"{seconds // _YEAR}y"
-
-
-def _in_two(seconds: int, large: int, large_name: str, small: int, small_name: str) -> str:
-    rest = seconds % large // small
-    return f"{seconds // large}{large_name}" + (f"{rest}{small_name}" if rest else "")
+    units = next((units for bound, units in _SHOWN.items() if seconds < bound), "y")
+    large, rest = divmod(max(seconds, 0), _UNITS[units[0]])
+    small = rest // _UNITS[units[-1]]
+    return f"{large}{units[0]}" + (f"{small}{units[-1]}" if small else "")
 
 
 class Ages:

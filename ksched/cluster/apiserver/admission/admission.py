@@ -76,13 +76,16 @@ class _Admitted(NamedTuple):
     namespace: str | None
 
 
-class _Steps(NamedTuple):
-    """The plugin methods that apply to one kind."""
+class _Steps(dict[type[KubeObject], list[Callable[..., Any]]]):
+    """By kind, one ``method`` of those of the ``plugins`` that handle the kind and define the method."""
 
-    create: tuple[Callable[[Any], Any], ...]
-    update: tuple[Callable[[Any, Any], Any], ...]
-    check: tuple[Callable[[Any, Any], None], ...]
-    delete: tuple[Callable[[Any], None], ...]
+    def __init__(self, plugins: list[Plugin], method: str) -> None:
+        self._plugins = [plugin for plugin in plugins if method in vars(type(plugin))]
+        self._method = method
+
+    def __missing__(self, model: type[KubeObject]) -> list[Callable[..., Any]]:
+        asked = (plugin for plugin in self._plugins if not plugin.resources or resource_name(model) in plugin.resources)
+        return self.setdefault(model, [getattr(plugin, self._method) for plugin in asked])
 
 
 class Admission:
@@ -92,8 +95,8 @@ class Admission:
         self._around = context
         plugins = [plugin(context) for plugin in PLUGINS if context.is_strict or not plugin.only_strict]
         self._of_all = [plugin for plugin in plugins if not plugin.resources]
-        self._of_some = [plugin for plugin in plugins if plugin.resources]
-        self._steps: dict[type[KubeObject], _Steps] = {}
+        self._create = _Steps([plugin for plugin in plugins if plugin.resources], "create")
+        self._update, self._check, self._delete = (_Steps(plugins, method) for method in ("update", "check", "delete"))
         self.reads = frozenset(name for plugin in plugins for name in plugin.reads)
         """The resources whose changes call for :meth:`forget`."""
         self._merging = features.merged_label_keys
@@ -140,9 +143,8 @@ class Admission:
         return known is not None and not (known.label_keys or known.annotations or known.status.conditions)
 
     def _admit_one(self, obj: KubeObject, metadata: ObjectMeta) -> Any:
-        steps = self._steps_of(type(obj))
         new: Any = default(_as_asked(obj, metadata))
-        for create in steps.create:
+        for create in self._create[type(obj)]:
             new = create(new)
         if new.metadata.name != metadata.name:
             new = default(new.replaced(metadata=new.metadata.replaced(name=metadata.name)))
@@ -150,7 +152,7 @@ class Admission:
         if prepare is not None:
             new = prepare(new)
         check(new)
-        for refuse in steps.check:
+        for refuse in self._check[type(obj)]:
             refuse(new, None)
         return new
 
@@ -196,35 +198,19 @@ class Admission:
 
     def complete(self, obj: Any, old: Any) -> Any:
         """Run the mutating plugins on an update. Raise ApiError 403 or 404."""
-        for plugin in self._of_all:
-            obj = plugin.update(obj, old)
-        for update in self._steps_of(type(obj)).update:
+        for update in self._update[type(obj)]:
             obj = update(obj, old)
         return obj
 
     def validate_update(self, obj: Any, old: Any) -> None:
         """Run the validating plugins on an update. Raise ApiError 403."""
-        for refuse in self._steps_of(type(obj)).check:
+        for refuse in self._check[type(obj)]:
             refuse(obj, old)
 
     def judge_deletion(self, obj: Any) -> None:
         """Run the validating plugins on a deletion. Raise ApiError 403."""
-        for plugin in self._of_all:
-            plugin.delete(obj)
-        for refuse in self._steps_of(type(obj)).delete:
+        for refuse in self._delete[type(obj)]:
             refuse(obj)
-
-    def _steps_of(self, model: type[KubeObject]) -> _Steps:
-        steps = self._steps.get(model)
-        if steps is None:
-            name = resource_name(model)
-            asked = [plugin for plugin in self._of_some if name in plugin.resources]
-            methods = (
-                tuple(getattr(plugin, method) for plugin in asked if method in vars(type(plugin)))
-                for method in _Steps._fields
-            )
-            steps = self._steps[model] = _Steps(*methods)
-        return steps
 
 
 def _as_asked(obj: KubeObject, metadata: ObjectMeta) -> KubeObject:

@@ -117,14 +117,10 @@ def _broken_by(item: LimitRangeItem, requests: Amounts, limits: Amounts | None) 
     if limits is not None:
         for name, bound in item.max_limit_request_ratio.items():
             rule = f"{name} max limit to request ratio per {item.type} is {bound.canonical()}"
-            yield from _apart(rule, bound, requests.get(name), limits.get(name))
-
-
-def _apart(rule: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Iterator[str]:
-    """How many times its request a limit may be."""
-    if not request:
-        yield f"{rule}, but no request is specified or request is 0"
-    elif not limit:
-        yield f"{rule}, but no limit is specified or limit is 0"
-    elif limit.nano * Quantity.of(1).nano > bound.nano * request.nano:
-        yield f"{rule}, but provided ratio is {limit.nano / request.nano:f}"
+            least, most = requests.get(name), limits.get(name)
+            if not least:
+                yield f"{rule}, but no request is specified or request is 0"
+            elif not most:
+                yield f"{rule}, but no limit is specified or limit is 0"
+            elif most.nano * Quantity.of(1).nano > bound.nano * least.nano:
+                yield f"{rule}, but provided ratio is {most.nano / least.nano:f}"

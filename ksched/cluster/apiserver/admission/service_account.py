@@ -49,7 +49,8 @@ class ServiceAccounts(Plugin):
             where = f"{pod.namespace}/{name}"
             raise refused(pod, f'error looking up service account {where}: serviceaccount "{name}" not found')
         spec = pod.spec.replaced(service_account_name=name, service_account=name)
-        if _mounts_token(account, spec):
+        wishes = (spec.automount_service_account_token, account.automount_service_account_token)
+        if next((wish for wish in wishes if wish is not None), True):
             spec = self._with_token(spec)
         if not spec.image_pull_secrets and account.image_pull_secrets:
             spec = spec.replaced(image_pull_secrets=account.image_pull_secrets)
@@ -73,13 +74,6 @@ class ServiceAccounts(Plugin):
             volume = Volume.model_validate({"name": name, "projected": _TOKEN})
             spec = spec.replaced(volumes=(*spec.volumes, volume))
         return spec
-
-
-def _mounts_token(account: ServiceAccount, spec: PodSpec) -> bool:
-    for wish in (spec.automount_service_account_token, account.automount_service_account_token):
-        if wish is not None:
-            return wish
-    return True
 
 
 def _mounting(container: Container, mount: VolumeMount) -> Container:
