@@ -142,11 +142,3 @@ def required_labels(sets: Iterable[Iterable[tuple[str, str]]]) -> pa.Table:
         for key, value in labels
     ]
     return pa.Table.from_pylist(rows, CONSTRAINTS.arrow())
-
-
-def seconds_to_us(seconds: int, where: str) -> int:
-    """Convert whole seconds to microseconds. Raise InputError if their nanoseconds would overflow an int64."""
-    us = seconds * US_PER_S
-    if not 0 <= us <= MAX_US:
-        raise InputError(f"time {seconds} s is outside 0..{MAX_US // US_PER_S} s", where=where)
-    return us

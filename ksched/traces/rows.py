@@ -135,22 +135,23 @@ class Rows:
         """Read float64[n], NaN for a missing value. Raise InputError for a cell that is not a number."""
         self.check_unique(name)
         column = self.columns.get(column_key(name))
-        if column is not None and not pa.types.is_string(column.type):
-            return self._finite(self._typed_numbers(column, name), name)
-        text = self.numeric_text(name)
+        cells = self.numeric_text(name) if column is None or self.is_text(name) else column
         try:
-            values = np.asarray(pc.fill_null(text.cast(pa.float64()), np.nan).to_numpy(zero_copy_only=False))
-        except pa.ArrowInvalid:
-            values = np.array([self._number(row, name, cell) for row, cell in enumerate(text.to_pylist())])
-        return self._finite(values, name)
+            values = np.asarray(pc.fill_null(cells.cast(pa.float64(), safe=False), np.nan))
+        except (pa.ArrowInvalid, pa.ArrowNotImplementedError):
+            if not self.is_text(name):
+                raise InputError(f"column {name} holds {cells.type}, expected numbers", where=self.where) from None
+            values = np.array([self._number(row, name, cell) for row, cell in enumerate(cells.to_pylist())])
+        for row in np.flatnonzero(np.isinf(values)):
+            raise self._not_a_number(int(row), name)
+        return values
 
     def integers(self, name: str) -> tuple[Array, Array]:
         """Read (int64[n], present bool[n]); ``3.0`` and ``3E+00`` are 3, missing values are 0."""
         values = self.numbers(name)
         present = ~np.isnan(values)
         values = np.where(present, values, 0)
-        for row in np.flatnonzero(values != np.trunc(values)):
-            raise self.fault(int(row), name, f"{self.written(int(row), name)!r} is not a whole number")
+        self.refuse(values != np.trunc(values), name, "is not a whole number")
         for row in np.flatnonzero(abs(values) >= 2.0**63):
             raise self.fault(int(row), name, f"{self.written(int(row), name)} is implausibly large")
         return values.astype(np.int64), present
@@ -175,18 +176,6 @@ class Rows:
         left_out = self.left_out | {reason: self.left_out.get(reason, 0) + len(self) - len(rows)}
         lines = None if self.lines is None else self.lines[rows]
         return replace(self, columns=columns, lines=lines, left_out=left_out)
-
-    def _finite(self, values: Array, name: str) -> Array:
-        for row in np.flatnonzero(np.isinf(values)):
-            raise self._not_a_number(int(row), name)
-        return values
-
-    def _typed_numbers(self, column: pa.Array, name: str) -> Array:
-        try:
-            filled = pc.fill_null(column.cast(pa.float64(), safe=False), np.nan)
-        except (pa.ArrowInvalid, pa.ArrowNotImplementedError):
-            raise InputError(f"column {name} holds {column.type}, expected numbers", where=self.where) from None
-        return np.asarray(filled.to_numpy(zero_copy_only=False))
 
     def numeric_text(self, name: str) -> pa.Array:
         """Return a column's text with decimal points and without thousands separators.
@@ -230,6 +219,21 @@ class Rows:
 def matches(text: pa.Array, pattern: str) -> Array:
     """Return bool[n]: whether each cell contains the regular expression; False for null."""
     return np.asarray(pc.match_substring_regex(text, pattern).fill_null(False))
+
+
+def translated(texts: pa.Array, translate: Callable[[str], Any], to: pa.DataType) -> pa.Array:
+    """Apply ``translate`` once to each distinct string, keeping nulls."""
+    encoded = texts.dictionary_encode()
+    return pa.array([translate(text) for text in encoded.dictionary.to_pylist()], to).take(encoded.indices)
+
+
+def model_lists(texts: pa.Array, spellings: Mapping[str, str], clean: Callable[[str], str]) -> pa.Array:
+    """Parse lists of GPU models such as ``A|B``. ``spellings`` has the nodes' name for each lower-case one."""
+
+    def models(text: str) -> list[str] | None:
+        return [spellings.get(name.casefold(), name) for name in map(clean, text.split("|")) if name] or None
+
+    return translated(texts, models, pa.list_(pa.utf8()))
 
 
 def _as_text(column: pa.Array) -> pa.Array:

@@ -87,7 +87,7 @@ def read(path: Path, variant: str) -> Trace:
             "licence": "Alibaba Cluster Trace Program terms: research or study purposes",
             "mem_unit": "normalised",
             "mem_scale": float(MACHINE << 30),
-            "drops": {reason: count for reason, count in drops.items() if count},
+            "drops": drops,
             "changes": changes,
             **provenance(__name__, *files, *sources),
         },

@@ -55,10 +55,9 @@ def read(path: Path, variant: str) -> Trace:
         changes["GPU models: any, there is no pai_group_tag_table.csv"] = 1
     gpus = tasks["plan_gpu"].to_numpy()
     parts = (gpus > 100) & (gpus % 100 != 0)
-    if parts.any():
-        changes["GPUs above one rounded up to whole ones"] = int(parts.sum())
-        gpus = np.where(parts, np.ceil(gpus / 100) * 100, gpus)
-        tasks = tasks.set_column(tasks.column_names.index("plan_gpu"), "plan_gpu", pa.array(gpus, from_pandas=True))
+    changes["GPUs above one rounded up to whole ones"] = int(parts.sum())
+    gpus = np.where(parts, np.ceil(gpus / 100) * 100, gpus)
+    tasks = tasks.set_column(tasks.column_names.index("plan_gpu"), "plan_gpu", pa.array(gpus, from_pandas=True))
     return from_jobs(
         tasks,
         read_plain(files["machines"], MACHINES, header=False),

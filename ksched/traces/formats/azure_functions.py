@@ -67,14 +67,12 @@ def _single_calls(rows: Rows, variant: str) -> Trace:
 
 def _counted_calls(rows: Rows, path: Path, variant: str) -> Trace:
     rng = np.random.default_rng(SEED)
-    drops: dict[str, int] = {}
     functions = pd.DataFrame({name: rows.text(name).to_pandas() for name in ("HashOwner", "HashApp", "HashFunction")})
     calls = np.column_stack([np.nan_to_num(rows.numbers(minute)) for minute in MINUTES if minute in rows]).astype(int)
     durations, files = _durations(path)
     functions = functions.merge(durations, on=["HashApp", "HashFunction"], how="left")
     unknown = functions["p50"].isna().to_numpy()
-    if calls[unknown].any():
-        drops["calls of functions without a duration"] = int(calls[unknown].sum())
+    drops = {"calls of functions without a duration": int(calls[unknown].sum())}
     calls[unknown] = 0
     total = int(calls.sum())
     if total > MOST:

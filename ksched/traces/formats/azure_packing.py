@@ -52,13 +52,11 @@ def _read(path: Path, variant: str) -> Trace:
         (total,) = database.execute("SELECT count(*) FROM vm").fetchone()
     if vms.empty:
         raise InputError(f"no VM may run on machines of type {machine}", where=str(path))
-    changes = {SHAPE: 1}
-    for text, changed in (
-        ("there before the trace began: run times are what was left", vms["starttime"] < 0),
-        ("no end: taken to run 90 days", vms["endtime"].isna()),
-    ):
-        if changed.any():
-            changes[text] = int(changed.sum())
+    changes = {
+        SHAPE: 1,
+        "there before the trace began: run times are what was left": int((vms["starttime"] < 0).sum()),
+        "no end: taken to run 90 days": int(vms["endtime"].isna().sum()),
+    }
     start = vms["starttime"].clip(lower=0)
     end = vms["endtime"].fillna(LONGEST)
     jobs = pd.DataFrame(

@@ -23,7 +23,7 @@ COLUMNS = {
     "avgcpu": NUMBER, "p95maxcpu": NUMBER, "category": TEXT, "cores": TEXT, "memory": TEXT,
 }  # fmt: skip
 WANTED = ["subscriptionid", "deploymentid", "created", "deleted", "cores", "memory"]
-OPEN = {"cores": {">24": "30"}, "memory": {">64": "70"}}
+OPEN = {"cores": (">24", "30"), "memory": (">64", "70")}
 """The assumed sizes of the largest buckets."""
 LAST = 2_591_700
 """The time (s) from which a deletion is right-censored."""
@@ -37,10 +37,9 @@ def _read(path: Path, variant: str) -> Trace:
         "there when the trace ended: run times are cut off": int((vms["deleted"] >= LAST).sum()),
     }
     sizes = {}
-    for name, largest in OPEN.items():
-        for bucket, size in largest.items():
-            changes[f"{name} {bucket}, taken for {size}"] = int((vms[name] == bucket).sum())
-        sizes[name] = _sizes(vms[name].replace(largest), name, path)
+    for name, (bucket, size) in OPEN.items():
+        changes[f"{name} {bucket}, taken for {size}"] = int((vms[name] == bucket).sum())
+        sizes[name] = _sizes(vms[name].replace(bucket, size), name, path)
     jobs = pd.DataFrame(
         {
             "submit": vms["created"],
@@ -55,7 +54,7 @@ def _read(path: Path, variant: str) -> Trace:
         "source": "Azure VM trace",
         "licence": "CC BY 4.0",
         "citation": "Cortez et al., Resource Central, SOSP 2017",
-        "changes": {text: count for text, count in changes.items() if count},
+        "changes": changes,
         **provenance(__name__, path),
     }
     return from_jobs(jobs, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)

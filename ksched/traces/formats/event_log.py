@@ -78,8 +78,7 @@ class Attempts:
 
     def table(self, drops: Counter[str]) -> pd.DataFrame:
         """Return the attempts that ran, numbered within their task, with named states."""
-        if self._unseen:
-            drops["attempts that never ran, or whose start is in no file"] = self._unseen
+        drops["attempts that never ran, or whose start is in no file"] = self._unseen
         attempts = pd.concat(self._done, ignore_index=True).sort_values(["start", "job", "index"], kind="stable")
         attempts["attempt"] = attempts.groupby(["job", "index"]).cumcount()
         attempts["state"] = attempts["state"].map({state.value: state.name.casefold() for state in EndState})
@@ -109,8 +108,7 @@ def cell_trace(
     jobs = attempts.table(drops)
     if jobs.empty:
         raise InputError(f"no {task} was scheduled", where=str(where), hint="read files in order, from the first on")
-    if begun := int((jobs["start"] <= BEGIN).sum()):
-        changes["there before the trace began: run times are what was left"] = begun
+    changes["there before the trace began: run times are what was left"] = int((jobs["start"] <= BEGIN).sum())
     if job_columns:
         jobs = jobs.merge(pd.concat(job_columns).drop_duplicates("job"), on="job", how="left")
     machines = None
@@ -146,8 +144,7 @@ def lifetimes(events: pd.DataFrame, changes: Counter[str]) -> pd.DataFrame:
     life = np.cumsum(first) - 1
     grouped = events.groupby(life)
     shapes = grouped[["cpu", "memory"]].nunique().max(axis="columns")
-    if (shapes > 1).any():
-        changes["machines whose later capacity is not followed"] = int((shapes > 1).sum())
+    changes["machines whose later capacity is not followed"] = int((shapes > 1).sum())
     nodes = grouped.first().drop(columns=["time", "kind"])
     left = _last_row(life, (events["kind"] == REMOVE).to_numpy())
     nodes["join"] = events["time"][first].to_numpy()

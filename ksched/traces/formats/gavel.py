@@ -70,7 +70,7 @@ def _read(path: Path, variant: str) -> Trace:
             "source": "Gavel",
             "licence": "MIT",
             "citation": "Narayanan et al., Heterogeneity-Aware Cluster Scheduling Policies, OSDI 2020",
-            "drops": {f"no throughput on {kind}": int((~works).sum())} if not works.all() else {},
+            "drops": {f"no throughput on {kind}": int((~works).sum())},
             "changes": {f"run times: steps over the throughput on {kind}": int(works.sum())},
         },
     )
@@ -132,16 +132,12 @@ def _profiles(path: Path) -> pd.DataFrame:
     for folder in path.resolve().parents[:4]:
         for name in (THROUGHPUTS, f"{THROUGHPUTS}.gz"):
             if (folder / name).is_file():
-                return _alone(folder / name)
+                found = throughputs(folder / name, alone=True)
+                rows = [(job, gpus, kind, rate) for (kind, job, gpus, _), rate in found.items()]
+                return pd.DataFrame(rows, columns=["model", "gpus", "gpu_model", "throughput"])
     raise InputError(
         f"there is no {THROUGHPUTS} in the folders above", where=str(path), hint="copy it from Gavel's repository"
     )
-
-
-def _alone(path: Path) -> pd.DataFrame:
-    found = throughputs(path, alone=True)
-    rows = [(job, gpus, kind, rate) for (kind, job, gpus, _), rate in found.items()]
-    return pd.DataFrame(rows, columns=["model", "gpus", "gpu_model", "throughput"])
 
 
 def throughputs(path: Path, *, alone: bool = False) -> dict[tuple[str, str, int, str | None], float]:

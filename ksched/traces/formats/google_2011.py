@@ -76,9 +76,8 @@ def _events(path: Path, drops: Counter[str]) -> pd.DataFrame:
     wanted = ["time", "job", "index", "machine", "event", "user", "priority", "cpu", "memory", "different_machines"]
     events: pd.DataFrame = read_plain(path, TASK_EVENTS, header=False, wanted=wanted).to_pandas()
     after = (events["time"] > AFTER) | ~events["event"].isin(KINDS)
-    if after.any():
-        drops["events after the trace, or of no known kind"] += int(after.sum())
-        events = events[~after]
+    drops["events after the trace, or of no known kind"] += int(after.sum())
+    events = events[~after]
     apart = events.pop("different_machines").isin(("1", "true", "TRUE", "True"))
     return events.assign(kind=events.pop("event").map(KINDS), max_per_node=apart.astype(float).where(apart))
 

@@ -116,15 +116,10 @@ def _instances(path: Path, drops: Counter[str]) -> pd.DataFrame:
         }
     )
     inside = _numbers(table, "alloc_collection_id") > 0
-    for reason, wrong in (
-        ("events of instances inside an alloc set, whose room is taken once", inside),
-        ("events after the trace, or of no known kind", (events["time"] > AFTER) | events["kind"].isna()),
-    ):
-        wrong = wrong.reindex(events.index)
-        if wrong.any():
-            drops[reason] += int(wrong.sum())
-            events = events[~wrong]
-    return events
+    after = (events["time"] > AFTER) | events["kind"].isna()
+    drops["events of instances inside an alloc set, whose room is taken once"] += int(inside.sum())
+    drops["events after the trace, or of no known kind"] += int((after & ~inside).sum())
+    return events[~(inside | after)]
 
 
 def _collections(path: Path) -> pd.DataFrame:
@@ -227,7 +222,7 @@ def _sample(path: Path, variant: str) -> Trace:
     again = jobs.duplicated(["job", "task"])
     manifest = {
         **provenance(__name__, path),
-        "drops": {"further events of an instance": int(again.sum())} if again.any() else {},
+        "drops": {"further events of an instance": int(again.sum())},
         "changes": {
             SCALED: 1,
             "run times are those of one usage window, of five minutes at most": len(jobs) - int(again.sum()),

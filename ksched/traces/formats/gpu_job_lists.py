@@ -73,7 +73,6 @@ def gpu_trace(
 ) -> Trace:
     """Build a trace in which each job is a gang with its ``gpus`` spread over nodes."""
     without = ~(jobs["gpus"] >= 1)
-    drops = {"no GPUs": int(without.sum())} if without.any() else {}
     if without.all():
         raise InputError("no job has GPUs", where=str(path))
     jobs = jobs[~without]
@@ -81,5 +80,5 @@ def gpu_trace(
         jobs = jobs.assign(job=[f"job-{number}" for number in jobs.index])
     pods = spread(jobs.drop(columns="gpus"), jobs["gpus"], "gpu", gpus_per_node)
     facts = {**provenance("ksched.traces.formats", path), **manifest}
-    facts["drops"] = drops | manifest.get("drops", {})
+    facts["drops"] = {"no GPUs": int(without.sum())} | manifest.get("drops", {})
     return from_jobs(pods, nodes, name=stem(path), gangs=True, drop_faulty=True, manifest=facts)

@@ -28,9 +28,10 @@ from ksched.objects.kueue_labels import (
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, amount, pod_requests
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of
+from ksched.traces.edit.tables import with_column
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.placement import required_affinity, valid_node_name
-from ksched.traces.schema import EXTENDED, LABELS, NODE_EVENTS, POD_FIELD_WARNING, TAINTS, TEMPLATES, NodeEventKind
+from ksched.traces.schema import EXTENDED, NODE_EVENTS, POD_FIELD_WARNING, TEMPLATES, NodeEventKind
 from ksched.traces.trace import Trace
 
 PODS = "pods"
@@ -179,22 +180,17 @@ class PodTable:
         )
         tables = trace.tables()
         row = tables["pods"].column("pod_id").to_numpy()
-        pods: dict[str, pa.Array] = {}
         if any(self._extended):
-            pods["extended"] = pa.array(self._extended, EXTENDED)
+            tables["pods"] = with_column(tables["pods"], "extended", pa.array(self._extended, EXTENDED).take(row))
         if self._templates:
-            pods["spec_ref"] = pa.array(self._refs, pa.int32())
+            tables["pods"] = with_column(tables["pods"], "spec_ref", pa.array(self._refs, pa.int32()).take(row))
             specs = {"spec_ref": range(len(self._templates)), "spec": list(self._templates)}
             tables["templates"] = table_of(TEMPLATES, specs)
-        tables["pods"] = _with(tables["pods"], {name: column.take(pa.array(row)) for name, column in pods.items()})
         if machines:
             by_name = {valid_node_name(node.name): node for node, _ in machines}
             extras = [_node_extras(by_name[node]) for node in tables["nodes"]["name"].to_pylist()]
-            columns = {"extended": EXTENDED, "labels": LABELS, "taints": TAINTS}
-            tables["nodes"] = _with(
-                tables["nodes"],
-                {key: pa.array([extra[key] for extra in extras], kind) for key, kind in columns.items()},
-            )
+            for key in ("extended", "labels", "taints"):
+                tables["nodes"] = with_column(tables["nodes"], key, [extra[key] for extra in extras])
         if node_events:
             tables["node_events"] = _event_table(node_events, trace)
         notes = (*trace.manifest.notes, *(POD_FIELD_WARNING + text for text in self._warnings))
@@ -240,12 +236,3 @@ def _node_extras(node: Node) -> dict[str, Any]:
         taints.append(UNSCHEDULABLE)
     labels = [(key, value) for key, value in sorted(node.metadata.labels.items()) if key != HOSTNAME_LABEL]
     return {"extended": _others(_allocatable(node)), "labels": labels or None, "taints": taints or None}
-
-
-def _with(table: pa.Table, columns: Mapping[str, pa.Array]) -> pa.Table:
-    """Add or replace columns."""
-    for name, column in columns.items():
-        if name in table.column_names:
-            table = table.drop_columns([name])
-        table = table.append_column(name, column)
-    return table

@@ -54,8 +54,8 @@ def _read(path: Path, variant: str) -> Trace:
             state=(pod.status.phase or "pending").casefold(),
             **queue_columns(pod, owners),
         )
-    if suspended := sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects):
-        drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
+    suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
+    drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     manifest = {
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),

@@ -14,7 +14,8 @@ Source: alibaba/clusterdata, cluster-trace-gpu-v2023/csv; published with Weng et
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -23,10 +24,11 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.errors import InputError, nearest
-from ksched.traces.build import MAX_US, US_PER_S, masked, seconds_to_us, table_of
+from ksched.traces.build import MAX_US, US_PER_S, masked, table_of
 from ksched.traces.formats import TraceFormat
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import Rows, model_lists, read_csv, translated
 from ksched.traces.schema import NODES, PODS, WORKLOADS, EndState, Manifest, Quality, WorkloadKind
+from ksched.traces.times import last_time
 from ksched.traces.trace import Trace
 
 NODE_LISTS = {"gpu": "openb_node_list_gpu_node", "all": "openb_node_list_all_node"}
@@ -80,12 +82,10 @@ def read_openb(data: Path, pod_list: str = "default", node_list: str = "gpu") ->
         licence="Alibaba Cluster Trace Program terms: research or study purposes",
         citation="Weng et al., Beware of Fragmentation: Scheduling GPU-Sharing Workloads with Fragmentation "
         "Gradient Descent, USENIX ATC 2023",
-        t_end_us=_last(pod_table),
+        t_end_us=last_time(pod_table),
         time_quality="phase_unknown" if "creation_time" in pods else "none",
         replay_mode="inflate",
-        drops={
-            reason: sum(t.left_out.get(reason, 0) for t in (nodes, pods)) for reason in nodes.left_out | pods.left_out
-        },
+        drops=Counter(nodes.left_out) + Counter(pods.left_out),
         unknown_values=_unknown_words(pods),
         importer="ksched.traces.openb",
     )
@@ -144,9 +144,7 @@ def _read(path: Path, required: tuple[str, ...]) -> Rows:
 
 def _amounts(table: Rows, name: str) -> np.ndarray[Any, np.dtype[np.int64]]:
     values, present = table.integers(name)
-    if not present.all():
-        empty = int(np.argmin(present))
-        raise table.fault(empty, name, f"{table.written(empty, name)!r} is not a number")
+    table.refuse(~present, name, "is not a number")
     limit = LARGEST[name]
     for row in np.flatnonzero((values < 0) | (values > limit)):
         wrong = "negative" if values[row] < 0 else f"implausibly large (more than {limit})"
@@ -160,14 +158,8 @@ def _times(table: Rows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any
     for row in np.flatnonzero(seconds < 0):
         raise table.fault(int(row), name, f"{seconds[row]} is negative")
     for row in np.flatnonzero(seconds > MAX_US // US_PER_S):
-        seconds_to_us(int(seconds[row]), table.place(int(row)))
+        raise InputError(f"time {seconds[row]} s is outside 0..{MAX_US // US_PER_S} s", where=table.place(int(row)))
     return seconds * US_PER_S, present
-
-
-def _translated(texts: pa.Array, translate: Callable[[str], Any], to: pa.DataType) -> pa.Array:
-    """Apply ``translate`` once to each distinct string, keeping nulls."""
-    encoded = texts.dictionary_encode()
-    return pa.array([translate(text) for text in encoded.dictionary.to_pylist()], to).take(encoded.indices)
 
 
 def _spellings(nodes: Rows) -> dict[str, str]:
@@ -179,7 +171,7 @@ def _spellings(nodes: Rows) -> dict[str, str]:
 def _word(table: Rows, name: str) -> pa.Array:
     """Normalize the spelling of a :data:`WORDS` column, keeping unknown values."""
     known = {word.casefold(): word for word in WORDS[name]}
-    return _translated(table.text(name), lambda word: known.get(word.casefold(), word), pa.utf8())
+    return translated(table.text(name), lambda word: known.get(word.casefold(), word), pa.utf8())
 
 
 def _unknown_words(table: Rows) -> dict[str, int]:
@@ -203,7 +195,7 @@ def _nodes(table: Rows, spellings: dict[str, str]) -> pa.Table:
             "cpu_milli": _amounts(table, "cpu_milli").astype(np.float64),
             "memory_b": _amounts(table, "memory_mib") * MIB,
             "gpu_count": gpus,
-            "gpu_model": _translated(models, lambda model: spellings[model.casefold()], pa.utf8()),
+            "gpu_model": translated(models, lambda model: spellings[model.casefold()], pa.utf8()),
             "count": np.ones(len(table), dtype=np.int32),
         },
     )
@@ -225,7 +217,7 @@ def _pods(table: Rows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
     ran = has_end & has_sched
     horizon = ended[has_end].max() if has_end.any() else -1
     at_horizon = has_end & (ended == horizon)
-    phases = _translated(_word(table, "pod_phase"), PHASES.get, pa.uint8())
+    phases = translated(_word(table, "pod_phase"), PHASES.get, pa.uint8())
     ids = np.arange(n)
     submit = np.where(has_created, created, 0)
     workloads = table_of(
@@ -261,7 +253,9 @@ def _pods(table: Rows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
             "memory_b": _amounts(table, "memory_mib") * MIB,
             "gpu_count": count,
             "gpu_milli": milli,
-            "gpu_models": _models(table, count, spellings),
+            "gpu_models": model_lists(
+                pc.if_else(pa.array(count > 0), table.text("gpu_spec"), None), spellings, str.strip
+            ),
             "quality": quality,
         },
     )
@@ -281,17 +275,6 @@ def _gpus(table: Rows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.n
     return count, milli, quality
 
 
-def _models(table: Rows, count: np.ndarray[Any, Any], spellings: dict[str, str]) -> pa.Array:
-    """Parse each pod's allowed GPU models; null for any model or no GPUs."""
-
-    def models(spec: str) -> list[str] | None:
-        names = [name.strip() for name in spec.split("|")]
-        return [spellings.get(name.casefold(), name) for name in names if name] or None
-
-    specs = pc.if_else(pa.array(count > 0), table.text("gpu_spec"), pa.scalar(None, pa.utf8()))
-    return _translated(specs, models, pa.list_(pa.utf8()))
-
-
 def _meta(table: Rows) -> pa.Array:
     """Encode the remaining source fields as JSON, once per distinct combination."""
     columns = {"gpu_spec": table.text("gpu_spec")} | {name: _word(table, name) for name in WORDS}
@@ -301,12 +284,7 @@ def _meta(table: Rows) -> pa.Array:
         named = {name: cell for name, cell in zip(columns, key.split("\0"), strict=True) if cell}
         return json.dumps(named, separators=(",", ":")) if named else None
 
-    return _translated(keys, meta, pa.utf8())
-
-
-def _last(pods: pa.Table) -> int:
-    ends = pods.column("t_end").drop_null()
-    return int(max(ends.to_numpy().max(initial=0), pods.column("t_submit").to_numpy().max(initial=0)))
+    return translated(keys, meta, pa.utf8())
 
 
 def _read_variant(data: Path, variant: str) -> Trace:

@@ -80,7 +80,7 @@ def _attempts(path: Path) -> tuple[pa.Table, dict[str, int], dict[str, int]]:
     if not rows:
         raise InputError("has no job with an attempt", where=str(path))
     names = ("job", "user", "queue", "state", "submit", "start", "end", "attempt", "task", "node", "gpu")
-    return pa.table(dict(zip(names, zip(*rows, strict=True), strict=True))), dict(+drops), {}
+    return pa.table(dict(zip(names, zip(*rows, strict=True), strict=True))), drops, {}
 
 
 def _given(time: str | None) -> str | None:

@@ -13,11 +13,12 @@ import pandas as pd
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
+from ksched.traces.edit.tables import with_column
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.rows import Rows
 from ksched.traces.schema import Quality, SourceFile
-from ksched.traces.trace import Array, Trace
+from ksched.traces.trace import Array, Trace, column
 
 Variants = Callable[[Path], Mapping[str, Path]]
 MOST_PODS = 10_000_000
@@ -93,13 +94,8 @@ def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> Rows
 
 def marked(trace: Trace, quality: Quality) -> Trace:
     """Set a ``quality`` bit on all pods."""
-    tables = trace.tables()
-    pods = tables["pods"]
-    column = pods.schema.get_field_index("quality")
-    bits = pods.column(column).to_numpy() | np.uint16(quality.value)
-    return Trace.from_tables(
-        trace.manifest, tables | {"pods": pods.set_column(column, pods.schema.field(column), [bits])}, trace.where
-    )
+    pods = with_column(trace.pods, "quality", column(trace.pods, "quality") | quality.value)
+    return Trace.from_tables(trace.manifest, trace.tables() | {"pods": pods}, trace.where)
 
 
 def first_cell(path: Path) -> str:

@@ -51,9 +51,7 @@ def _read(path: Path, variant: str) -> Trace:
     frame = _that_ran(_whole_jobs(frame, drops, changes), drops, changes)
     if frame.empty:
         raise InputError("has no job that ran", where=str(path))
-    again = int(frame["job"].duplicated().sum())
-    if again:
-        changes["job numbers that come again: the second is called NUMBER-2"] = again
+    changes["job numbers that come again: the second is called NUMBER-2"] = int(frame["job"].duplicated().sum())
     size = _processors(frame, _count(header, "maxprocs") or _count(header, "maxnodes"), changes)
     frame = _without(frame, frame["procs"] > size, "more processors than there are", drops)
     if together:
@@ -64,8 +62,8 @@ def _read(path: Path, variant: str) -> Trace:
     begin = _count(header, "unixstarttime")
     if frame["submit"].min() < begin / 2:
         frame = frame.assign(submit=frame["submit"] + begin)
-    if asking := int((frame["memory"] > 0).sum()):
-        changes["memory requests left out: the format does not say how much memory a node has"] = asking
+    asking = int((frame["memory"] > 0).sum())
+    changes["memory requests left out: the format does not say how much memory a node has"] = asking
     jobs = _pods(frame, nodes, header)
     lines = jobs.pop("line").to_numpy()
     manifest = {
@@ -106,8 +104,7 @@ def _whole_jobs(frame: pd.DataFrame, drops: Counter[str], changes: Counter[str])
     """Keep one line per job, merging the parts of a checkpointed job that has no summary line."""
     part = frame["status"].isin(PARTS)
     loose = frame[part & ~frame["job"].isin(frame.loc[~part, "job"])]
-    if part.sum() > len(loose):
-        drops["part of a checkpointed job, which has a line of its own"] = int(part.sum()) - len(loose)
+    drops["part of a checkpointed job, which has a line of its own"] = int(part.sum()) - len(loose)
     if loose.empty:
         return frame[~part]
     changes["parts of checkpointed jobs put together"] = len(loose)
@@ -124,14 +121,12 @@ def _that_ran(frame: pd.DataFrame, drops: Counter[str], changes: Counter[str]) -
     unknown = frame["allocated"] <= 0
     frame = frame.assign(procs=frame["allocated"].where(~unknown, frame["requested"]))
     frame = _without(frame, frame["procs"] <= 0, "no number of processors", drops)
-    if unknown.reindex(frame.index).any():
-        changes["processors as requested: those allocated are unknown"] = int(unknown.reindex(frame.index).sum())
+    changes["processors as requested: those allocated are unknown"] = int(unknown.reindex(frame.index).sum())
     return frame
 
 
 def _without(frame: pd.DataFrame, wrong: pd.Series[bool], reason: str, drops: Counter[str]) -> pd.DataFrame:
-    if wrong.any():
-        drops[reason] = int(wrong.sum())
+    drops[reason] = int(wrong.sum())
     return frame[~wrong]
 
 

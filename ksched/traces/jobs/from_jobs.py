@@ -17,7 +17,7 @@ from ksched.traces.jobs.notes import column_notes, contradictions, implausible, 
 from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
-from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, usual_names
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, assign, usual_names
 from ksched.traces.rows import Rows
 from ksched.traces.schema import PROPOSED_NODES, Manifest
 from ksched.traces.trace import Trace
@@ -128,15 +128,15 @@ def from_jobs(
         "t_end_us": work.last,
         "epoch_unix_us": work.zero if work.clock.dates and work.zero > 0 else None,
         "tz": timezone,
-        "columns": {meaning: str(column) for meaning, column in (*taken.items(), *_prefixed(node_taken))},
+        "columns": {column.option: str(column) for column in (*taken.values(), *node_taken.values())},
         "notes": (*notes, *contradictions(work, fit)),
         "unknown_values": work.unknown,
         "importer": "ksched.traces.from_jobs",
         **(manifest or {}),
     }
     facts["source_files"] = (*(manifest or {}).get("source_files", ()), *sources)
-    facts["drops"] = {**work.rows.left_out, **facts.get("drops", {})}
-    facts["changes"] = {**work.changes, **(manifest or {}).get("changes", {})}
+    for key, own in (("drops", work.rows.left_out), ("changes", work.changes)):
+        facts[key] = {reason: count for reason, count in {**own, **facts.get(key, {})}.items() if count}
     where = rows.where
     del rows, table, work, fit  # free them before the tables are validated
     return Trace.from_tables(Manifest.model_validate(facts), tables, where)
@@ -162,7 +162,3 @@ def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
         work.changes["node selectors: left out, the nodes are proposed"] = 1
     work.changes[f"{PROPOSED_NODES} {summary}"] = 1
     return nodes
-
-
-def _prefixed(taken: Mapping[str, Taken]) -> list[tuple[str, Taken]]:
-    return [(f"nodes.{name}", column) for name, column in taken.items()]

@@ -11,6 +11,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.accounting.arrays import Groups, encoded, is_in
 from ksched.common import limits, nouns
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
@@ -27,20 +28,12 @@ _NODE_MILLICORES = 8000
 """A multi-node job may ask for one core and all the memory of each node, which has at least this much CPU."""
 
 
-class _Faulty(Exception):
-    """Invalid rows, and the error for the first of them."""
+class _Dropped(Exception):
+    """Rows without which an import starts again. If they are invalid, ``error`` is that of the first."""
 
-    def __init__(self, rows: Array, reason: str, error: InputError) -> None:
+    def __init__(self, rows: Array, reason: str, error: InputError | None = None) -> None:
         super().__init__(reason)
         self.rows, self.reason, self.error = rows, reason, error
-
-
-class _NeverStarted(Exception):
-    """The rows of jobs that left the queue without running."""
-
-    def __init__(self, rows: Array) -> None:
-        super().__init__()
-        self.rows = rows
 
 
 def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
@@ -52,12 +45,10 @@ def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: 
     while True:
         try:
             return JobRows(rows, dict(taken), clock, **how)
-        except _NeverStarted as never:
-            rows = rows.without(never.rows, "jobs that never started")
-        except _Faulty as fault:
-            if not drop_faulty or fault.rows.all():
-                raise fault.error from None
-            rows = rows.kept(np.flatnonzero(~fault.rows), fault.reason)
+        except _Dropped as dropped:
+            if dropped.error is not None and (not drop_faulty or dropped.rows.all()):
+                raise dropped.error from None
+            rows = rows.without(dropped.rows, dropped.reason)
 
 
 class JobRows:
@@ -190,12 +181,18 @@ class JobRows:
         self.refuse((least < 1) | (least > size), "gang_min", "is not between 1 and the job's number of pods")
         return np.asarray(least[self.first])
 
+    def changed(self, rows: Array, reason: str, quality: Quality | None = None) -> None:
+        """Count the rows of a mask as changed for a ``reason``, and set their ``quality`` bit."""
+        self.changes[reason] = int(rows.sum())
+        if quality is not None:
+            self.quality[rows] |= quality.value
+
     def refuse(self, wrong: Array, name: str, text: str, hint: str | None = None) -> None:
         """Reject the ``wrong`` rows; an import with ``drop_faulty`` starts again without them."""
         if wrong.any():
             row, column = int(np.argmax(wrong)), self.taken[name].column
             error = self.rows.fault(row, column, f"{self.rows.written(row, column)} {text}".strip(), hint)
-            raise _Faulty(wrong, f"{name} {text.partition(':')[0]}", error)
+            raise _Dropped(wrong, f"{name} {text.partition(':')[0]}", error)
 
     # ------------------------------------------------------------------------------------------------- times
 
@@ -209,21 +206,16 @@ class JobRows:
         unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
         if self.clock.strict:
             unset |= started & (start == 0) & (submit > 60 * US_PER_S)  # more than clocks disagree
-        if unset.any():
-            started = started & ~unset
-            self.changes["start 0 read as never started"] = int(unset.sum())
+        started = started & ~unset
+        self.changed(unset, "start 0 read as never started")
         late = ~known & started
-        if late.any():
-            submit = np.where(late, start, submit)
-            self.quality[late] |= Quality.NO_SUBMIT.value
-            self.changes["submitted when started: no submission time"] = int(late.sum())
-        if not (known | started).all():
-            self.refuse(~(known | started), "submit" if "submit" in self.taken else "start", "is empty")
+        submit = np.where(late, start, submit)
+        self.changed(late, "submitted when started: no submission time", Quality.NO_SUBMIT)
+        self.refuse(~(known | started), "submit" if "submit" in self.taken else "start", "is empty")
         start = self._in_order("start", start, started, submit)
         never = ended & ((end == 0) & (submit > 0) | (abs(end) < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S))
-        if never.any():
-            ended = ended & ~never
-            self.changes["end 0 taken for not ended"] = int(never.sum())
+        ended = ended & ~never
+        self.changed(never, "end 0 taken for not ended")
         since = np.where(started, start, submit)
         end = self._in_order("end", end, ended, since)
         zones = "local times lack a zone where clocks change: give timezone (--timezone)"
@@ -232,9 +224,7 @@ class JobRows:
         self.refuse(submit - self.zero > MAX_US, "submit", "is more than 290 years after the first")
         self.submit = self.submitted = submit - self.zero
         early = started & (start < submit)
-        if early.any():
-            self.quality[early] |= Quality.TIME_INVERTED_FIXED.value
-            self.changes["started when submitted: the start lies before"] = int(early.sum())
+        self.changed(early, "started when submitted: the start lies before", Quality.TIME_INVERTED_FIXED)
         self.start, self.started = np.maximum(start - self.zero, self.submit), started
         self.end, self.ended = np.maximum(end - self.zero, self.start * started), ended
         ended = ended & (end > 0)
@@ -254,17 +244,13 @@ class JobRows:
         eligible = self._in_order("eligible", eligible, known, self.submit + self.zero) - self.zero
         eligible = np.where(self.started, np.minimum(eligible, self.start), eligible)
         held = known & (eligible > self.submit) & ~(self.ended & (eligible > self.end))
-        if held.any():
-            self.submit = np.where(held, eligible, self.submit)
-            self.changes["held jobs: submitted when they became eligible, and waits count from then"] = int(held.sum())
+        self.submit = np.where(held, eligible, self.submit)
+        self.changed(held, "held jobs: submitted when they became eligible, and waits count from then")
 
     def _before(self) -> Array:
         """Mark the rows that were already running when the trace began."""
-        said = pc.fill_null(pc.is_in(pc.utf8_lower(self.texts("before")), value_set=pa.array(YES)), False)
-        before = np.asarray(said.to_numpy(zero_copy_only=False))
-        if before.any():
-            self.quality[before] |= Quality.NO_SUBMIT.value
-            self.changes["there before the trace began: submitted when it begins"] = int(before.sum())
+        before = is_in(pc.utf8_lower(self.texts("before")), YES)
+        self.changed(before, "there before the trace began: submitted when it begins", Quality.NO_SUBMIT)
         return before
 
     def _in_order(self, name: str, times: Array, present: Array, before: Array) -> Array:
@@ -292,13 +278,10 @@ class JobRows:
         self._drop_never_started(seconds)
         given = ~np.isnan(seconds)
         waited = ended & ~given & ~self.started & ~self.before
-        if waited.any():
-            self.changes["run time counted from submission, waits included: no start"] = int(waited.sum())
+        self.changed(waited, "run time counted from submission, waits included: no start")
         self.has_run = given | ended
         self.run = np.where(given, np.rint(np.where(given, seconds, 0) * US_PER_S).astype(np.int64), observed)
-        if not self.has_run.all():
-            self.quality[~self.has_run] |= Quality.NO_END.value
-            self.changes[UNKNOWN_RUN] = int((~self.has_run).sum())
+        self.changed(~self.has_run, UNKNOWN_RUN, Quality.NO_END)
         self.last = int(max((self.submit + self.run).max(), self.end.max(initial=0)))
 
     def _drop_never_started(self, seconds: Array) -> None:
@@ -312,7 +295,7 @@ class JobRows:
 
         ran = self.started | self.before | (seconds > 0) & (seconds != self.recorded.span)
         if (never := ~ran & (has(EndState.KILL) | self.ended & has(EndState.FAIL, EndState.PENDING))).any():
-            raise _NeverStarted(never)
+            raise _Dropped(never, "jobs that never started")
 
     def _warn_of_seconds(self, run: Taken) -> None:
         if "s" in duration_readings(self.rows, run):
@@ -332,8 +315,8 @@ class JobRows:
         _, self.first = np.unique(self.job, return_index=True)
         self.attempt = self._number("attempt", 0)
         part = parts(self)
-        if self.clock.strict and self.attempt.any():
-            self.attempt = from_first_attempt(self.attempt, part)
+        if self.clock.strict and self.attempt.any():  # a source may count from 0 or from 1
+            self.attempt = self.attempt - pd.Series(self.attempt).groupby(part).transform("min").to_numpy()
         self.last_row = self.first
         """The row with each job's final state: the first of its last attempt."""
         if self.attempt.any():
@@ -341,8 +324,7 @@ class JobRows:
             self.last_row = order[np.unique(self.job[order], return_index=True)[1]]
             again = (self.attempt > 0) & self.started & (self.submit == self.submit[self.first][self.job])
             self.submit = np.where(again, self.start, self.submit)
-            if again.any():
-                self.changes["later attempts: submitted when they started"] = int(again.sum())
+            self.changed(again, "later attempts: submitted when they started")
         self.n_pods, self.row, self.index = pod_numbers(self.job, part, self.pods)
 
 
@@ -352,8 +334,7 @@ _PARTS = ("task", "attempt", "role", "gang_min", "node", "after")
 
 def codes(texts: pa.Array) -> Array:
     """Number the distinct texts by first appearance, int64[n]. Missing ones share a number."""
-    encoded = pc.fill_null(texts, "").dictionary_encode()
-    return np.asarray(encoded.indices.to_numpy(zero_copy_only=False)).astype(np.int64)
+    return encoded(pc.fill_null(texts, ""))[0]
 
 
 def job_names(jobs: JobRows) -> pa.Array:
@@ -380,7 +361,7 @@ def job_names(jobs: JobRows) -> pa.Array:
     if jobs.taken.keys().isdisjoint(_PARTS) and not jobs.gangs and apart.any():
         text = "but start at different times, so each is a job named ID_N; --column task=COLUMN joins them"
         jobs.rows.note(column, f"{summary} {text}")
-        number = pa.array(pd.Series(job).groupby(job).cumcount().to_numpy()).cast(pa.utf8())
+        number = pa.array(Groups(job, int(job.max()) + 1).ranks()).cast(pa.utf8())
         return pc.if_else(shared, pc.binary_join_element_wise(names, number, "_"), names)
     text = f"and are joined, so {len(job):,} rows are {nouns.count(int(job.max()) + 1, 'job', ',')}"
     jobs.rows.note(column, f"{summary} {text}; --column job= makes each row a job")
@@ -431,11 +412,6 @@ def parts(jobs: JobRows) -> Array:
     text = f"occurs twice, with the same task: first at {jobs.rows.place(int(first[code][again.argmax()]))}"
     jobs.refuse(again, next(name for name in ("job", "task", "attempt") if name in jobs.taken), text)
     return np.asarray(part)
-
-
-def from_first_attempt(attempt: Array, part: Array) -> Array:
-    """Count the attempts of each part from its lowest, whether the source begins at 0 or 1."""
-    return np.asarray(attempt - pd.Series(attempt).groupby(part).transform("min").to_numpy())
 
 
 def pod_numbers(job: Array, part: Array, pods: Array) -> tuple[Array, Array, Array]:

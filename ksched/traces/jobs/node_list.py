@@ -117,12 +117,10 @@ def node_table(rows: Rows, taken: dict[str, Taken], clock: Clock, zero: int) -> 
         "gpu_count": gpu.astype(np.int16),
         "count": count,
     }
-    for column, name in (("memory_b", "memory"), ("disk_b", "disk"), ("gpu_mem_b", "gpu_memory")):
-        if name in wanted:
-            columns[column] = masked(np.rint(np.nan_to_num(wanted[name])).astype(np.int64), ~np.isnan(wanted[name]))
+    sizes = {"memory_b": "memory", "disk_b": "disk", "gpu_mem_b": "gpu_memory"}
+    columns |= {column: wanted[name] for column, name in sizes.items() if name in wanted}
     if "max_pods" in taken:
-        values, present = rows.integers(taken["max_pods"].column)
-        columns["max_pods"] = masked(values, present)
+        columns["max_pods"] = masked(*rows.integers(taken["max_pods"].column))
     for name in TEXTS:
         if name in taken:
             columns[name] = renamed(rows, taken[name].column, valid_label)

@@ -9,6 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.accounting.arrays import is_in
 from ksched.common.csv_files import column_key
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY, SYSTEM_CLASSES
 from ksched.traces.build import US_PER_S, masked, required_labels, table_of
@@ -25,6 +26,7 @@ from ksched.traces.jobs.placement import (
 from ksched.traces.jobs.usual_columns import STATES, YES
 from ksched.traces.nodes import valid_label
 from ksched.traces.pod_metadata import POD_LABELS
+from ksched.traces.rows import model_lists, translated
 from ksched.traces.schema import PODS, USAGE, WORKLOADS, EndState, WorkloadKind
 from ksched.traces.trace import Array
 
@@ -39,9 +41,7 @@ def tables_of(jobs: JobRows, nodes: pa.Table, *, preempt: bool | None) -> dict[s
     required = queue_labels(queues, nodes)
     owned = list(required)
     if owned:
-        homeless = pc.sum(pc.invert(pc.is_in(queues, value_set=pa.array(owned, pa.utf8())))).as_py()
-        if homeless:
-            jobs.changes["queues without nodes of their own: may run on any"] = homeless
+        jobs.changed(~is_in(queues, owned), "queues without nodes of their own: may run on any")
     tables = {"workloads": _workloads(jobs, states), "pods": _pods(jobs, nodes, states, queues, owned)}
     orders_only = "priority" in jobs.taken and not (_preempts(jobs, states) if preempt is None else preempt)
     if templates := pod_templates(jobs.rows, jobs.taken, nodes, {"preemptionPolicy": "Never"} if orders_only else {}):
@@ -82,11 +82,13 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
         "final_state": states.take(pa.array(jobs.last_row)),
         "gang_min": jobs.gang_min,
         "n_pods": jobs.n_pods,
+        "requested_runtime_us": jobs.limit[jobs.first] * US_PER_S,
+        "think_us": jobs.think[jobs.first] * US_PER_S,
     }
     if "job" in jobs.taken:
         columns["name"] = jobs.names.take(first)
-    texts = {"user": "user", "tenant": "tenant", "queue": "queue", "app": "app", "model": "model"}
-    columns |= {column: jobs.texts(name).take(first) for column, name in texts.items() if name in jobs.taken}
+    texts = ("user", "tenant", "queue", "app", "model")
+    columns |= {name: jobs.texts(name).take(first) for name in texts if name in jobs.taken}
     if "priority" in jobs.taken:
         values, present = jobs.rows.integers(jobs.taken["priority"].column)
         reserved = (values > MAX_USER_PRIORITY) & ~np.isin(values, list(SYSTEM_CLASSES.values()))
@@ -107,8 +109,6 @@ def _workloads(jobs: JobRows, states: pa.Array) -> pa.Table:
     if "deadline" in jobs.taken:
         due, present = jobs.time("deadline")
         columns["deadline"] = masked(np.maximum(due - jobs.zero, 0)[jobs.first], present[jobs.first])
-    for name, values in (("requested_runtime_us", jobs.limit[jobs.first]), ("think_us", jobs.think[jobs.first])):
-        columns[name] = masked(np.rint(np.nan_to_num(values) * US_PER_S).astype(np.int64), ~np.isnan(values))
     if "labels" in jobs.taken:
         labels, codes = parsed(jobs.rows, jobs.taken["labels"])
         encoded = [json.dumps({POD_LABELS: dict(pairs)}) if pairs else None for pairs in labels]
@@ -131,8 +131,7 @@ def _dependencies(jobs: JobRows) -> pa.Array:
                 waits.setdefault(job, {})[number[part.strip()]] = None
             elif part.strip():
                 missing += 1
-    if missing:
-        jobs.changes["dependencies left out: there is no such job"] = missing
+    jobs.changes["dependencies left out: there is no such job"] = missing
     return pa.array(
         [list(waits[job]) if job in waits else None for job in range(len(jobs.first))], pa.list_(pa.int64())
     )
@@ -140,7 +139,7 @@ def _dependencies(jobs: JobRows) -> pa.Array:
 
 def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, owned: list[str]) -> pa.Table:
     row = jobs.row
-    gpus, cpu = jobs.per_pod("gpu", jobs.gpus), jobs.per_pod("cpu", jobs.cpu)
+    gpus = jobs.per_pod("gpu", jobs.gpus)
     running = pc.fill_null(pc.equal(states, EndState.RUNNING.value), False).to_numpy(zero_copy_only=False)
     columns: dict[str, Any] = {
         "pod_id": np.arange(len(row)),
@@ -154,9 +153,9 @@ def _pods(jobs: JobRows, nodes: pa.Table, states: pa.Array, queues: pa.Array, ow
         "end_state": states.take(pa.array(row)),
         "censor_left": jobs.before[row],
         "censor_right": (~jobs.has_run | running & ~jobs.ended)[row],
-        "cpu_milli": masked(np.nan_to_num(cpu), ~np.isnan(cpu)),
-        "memory_b": _bytes(jobs.per_pod("memory", jobs.memory)),
-        "disk_b": _bytes(jobs.disk[row]),
+        "cpu_milli": jobs.per_pod("cpu", jobs.cpu),
+        "memory_b": jobs.per_pod("memory", jobs.memory),
+        "disk_b": jobs.disk[row],
         "gpu_count": gpus,
         "gpu_milli": jobs.gpu_milli[row] * (gpus > 0),
         "quality": jobs.quality[row],
@@ -203,12 +202,8 @@ def _placed(jobs: JobRows, nodes: pa.Table) -> pa.Array:
     placed = pc.index_in(names, value_set=pc.utf8_lower(nodes.column("name")))
     there = placed.is_valid().to_numpy(zero_copy_only=False)
     gpus = nodes.column("gpu_count").to_numpy()[pc.fill_null(placed, 0).to_numpy(zero_copy_only=False)]
-    for text, wrong in (
-        ("is not in the list", ~there & names.is_valid().to_numpy(zero_copy_only=False)),
-        ("has fewer GPUs", there & (jobs.gpus > gpus)),
-    ):
-        if wrong.any():
-            jobs.changes[f"placed by the source on a machine that {text}"] = int(wrong.sum())
+    jobs.changed(~there & np.asarray(names.is_valid()), "placed by the source on a machine that is not in the list")
+    jobs.changed(there & (jobs.gpus > gpus), "placed by the source on a machine that has fewer GPUs")
     return placed
 
 
@@ -216,18 +211,11 @@ def _states(jobs: JobRows) -> pa.Array:
     """Parse the final states, and count unknown ones."""
     known = {word: state.value for state, words in STATES.items() for word in words.split()}
     states = pc.replace_substring_regex(pc.utf8_lower(jobs.texts("state")), r" by \S+$| ?\+$", "")
-    encoded = pc.replace_substring(states, " ", "_").dictionary_encode()
-    words = encoded.dictionary.to_pylist()
-    codes = pa.array([known.get(word) for word in words], pa.uint8())
-    for entry in encoded.drop_null().value_counts().to_pylist():
+    words = pc.replace_substring(states, " ", "_")
+    for entry in words.drop_null().value_counts().to_pylist():
         if entry["values"] not in known:
             jobs.unknown[f"{jobs.taken['state'].column} {entry['values']}"] = entry["counts"]
-    return codes.take(encoded.indices)
-
-
-def _bytes(values: Array) -> pa.Array:
-    present = ~np.isnan(values)
-    return masked(np.rint(np.where(present, values, 0)).astype(np.int64), present)
+    return translated(words, known.get, pa.uint8())
 
 
 def _counted_models(texts: pa.Array, nodes: pa.Table) -> dict[str, Array]:
@@ -246,9 +234,4 @@ def _models(texts: pa.Array, nodes: pa.Table) -> pa.Array:
     """Parse lists of GPU models, using the nodes' spelling."""
     known = nodes.column("gpu_model").cast(pa.utf8()).unique().drop_null().to_pylist()
     spelled = {model.casefold(): model for model in known}
-    encoded = texts.dictionary_encode()
-    lists = [
-        [spelled.get(model.casefold(), model) for model in map(valid_label, text.split("|")) if model] or None
-        for text in encoded.dictionary.to_pylist()
-    ]
-    return pa.array(lists, pa.list_(pa.utf8())).take(encoded.indices)
+    return model_lists(texts, spelled, valid_label)
