@@ -12,7 +12,7 @@ are computed from x^N mod (x^607 - x^334 - 1).
 from __future__ import annotations
 
 from functools import cache
-from itertools import islice
+from itertools import accumulate, islice, repeat
 from typing import Any
 
 import numpy as np
@@ -116,14 +116,8 @@ class GoRandom:
 def _lehmer_words(seed: int, shifts: tuple[int, int, int]) -> list[int]:
     """Build 607 words, each the exclusive or of three shifted Lehmer numbers."""
     state = seed % _LEHMER_MODULUS or _ZERO_SEED
-
-    def numbers() -> Any:
-        nonlocal state
-        while True:
-            state = state * 48271 % _LEHMER_MODULUS
-            yield state
-
-    drawn = list(islice(numbers(), _WARM_UP, _WARM_UP + 3 * LENGTH))
+    numbers = accumulate(repeat(48271), lambda last, factor: last * factor % _LEHMER_MODULUS, initial=state)
+    drawn = list(islice(numbers, _WARM_UP + 1, _WARM_UP + 1 + 3 * LENGTH))
     a, b, c = shifts
     return [drawn[i] << a & _MASK64 ^ drawn[i + 1] << b & _MASK64 ^ drawn[i + 2] << c for i in range(0, len(drawn), 3)]
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -219,10 +220,10 @@ def _constraints(
 ) -> tuple[tuple[str, ...], tuple[tuple[str, str], ...]]:
     """Draw a template's allowed GPU models and required labels, such that some pool satisfies them."""
     models: tuple[str, ...] = ()
-    devices: dict[str, int] = {}
+    devices: Counter[str] = Counter()
     for pool in fits:
         if pool.gpu_model:
-            devices[pool.gpu_model] = devices.get(pool.gpu_model, 0) + pool.gpus * pool.count
+            devices[pool.gpu_model] += pool.gpus * pool.count
     if u[0] < work_class.model_constraint and len(devices) > 1:
         names = list(devices)
         chosen = int(_choose([float(devices[n]) for n in names], np.array(u[1])))
@@ -470,16 +471,14 @@ def _pod_tables(config: GeneratorConfig, work: _LogicalPods, submit: Array, draw
 
 def _template_table(config: GeneratorConfig) -> tuple[dict[str, int], pa.Table]:
     refs: dict[str, int] = {}
-    specs: list[str] = []
+    specs: dict[str, int] = {}
     for work_class in config.classes:
         if work_class.tolerations:
             tolerations = [{"key": t.key, "operator": "Equal", "value": t.value, "effect": t.effect}
                            for t in work_class.tolerations]  # fmt: skip
             text = json.dumps({"tolerations": tolerations}, separators=(",", ":"))
-            if text not in specs:
-                specs.append(text)
-            refs[work_class.name] = specs.index(text)
-    return refs, table_of(TEMPLATES, {"spec_ref": list(range(len(specs))), "spec": specs})
+            refs[work_class.name] = specs.setdefault(text, len(specs))
+    return refs, table_of(TEMPLATES, {"spec_ref": list(range(len(specs))), "spec": list(specs)})
 
 
 def _estimates(run_us: Array, uniform: Array) -> Array:

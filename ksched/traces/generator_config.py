@@ -15,7 +15,6 @@ from ksched.common.options import Options
 from ksched.documents import Document, described, read_document, validated
 from ksched.errors import InputError
 
-GPU_TAINT = ("dedicated", "gpu", "NoSchedule")
 Positive = Annotated[float, Field(gt=0)]
 Share = Annotated[float, Field(ge=0, le=1)]
 
@@ -110,10 +109,7 @@ class WorkClass(Options):
     failed: Share = 0.0
 
 
-def _gpu_taint() -> Taint:
-    return Taint(key=GPU_TAINT[0], value=GPU_TAINT[1], effect="NoSchedule")
-
-
+GPU_TAINT = Taint(key="dedicated", value="gpu", effect="NoSchedule")
 DEFAULT_POOLS = (
     Pool(name="cpu", count=60, cpu=16, memory_gib=64),
     Pool(name="ssd", count=24, cpu=32, memory_gib=128, labels={"disktype": "ssd"}),
@@ -122,7 +118,7 @@ DEFAULT_POOLS = (
     Pool(name="a10", count=18, cpu=64, memory_gib=256, gpus=4, gpu_model="A10", gpu_memory_gib=24,
          labels={"disktype": "ssd"}),
     Pool(name="a100", count=12, cpu=96, memory_gib=768, gpus=8, gpu_model="A100", gpu_memory_gib=80,
-         taints=(_gpu_taint(),)),
+         taints=(GPU_TAINT,)),
 )  # fmt: skip
 
 DEFAULT_CLASSES = (
@@ -155,7 +151,7 @@ DEFAULT_CLASSES = (
             Shape(cpu=24, memory_gib=96, gpus=4, weight=1.2), Shape(cpu=64, memory_gib=512, gpus=8, weight=0.7),
         ),
         replicas=(Replicas(pods=1, weight=12), Replicas(pods=2, weight=2), Replicas(pods=4, weight=1)),
-        model_constraint=0.33, tolerations=(_gpu_taint(),), killed=0.22, failed=0.15,
+        model_constraint=0.33, tolerations=(GPU_TAINT,), killed=0.22, failed=0.15,
     ),
     WorkClass(
         name="inference", weight=16, median_s=2_400, sigma=1.5, longest_s=21_600, burst=2,
@@ -167,7 +163,7 @@ DEFAULT_CLASSES = (
             Shape(cpu=6, memory_gib=18, gpus=1, gpu_milli=810, weight=4),
             Shape(cpu=6, memory_gib=24, gpus=1, weight=2),
         ),
-        model_constraint=0.33, tolerations=(_gpu_taint(),), killed=0.3, failed=0.1,
+        model_constraint=0.33, tolerations=(GPU_TAINT,), killed=0.3, failed=0.1,
     ),
 )  # fmt: skip
 

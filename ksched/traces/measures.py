@@ -86,11 +86,11 @@ def measures(of: Jobs) -> dict[str, float]:
     return found
 
 
-def top_share(work: Array, top: float = TOP) -> float:
-    """Return the share of all work done by the largest ``top`` fraction of the jobs."""
+def top_share(work: Array) -> float:
+    """Return the share of all work done by the largest :data:`TOP` fraction of the jobs."""
     if not work.any():
         return float("nan")
-    return float(np.sort(work)[::-1][: max(round(len(work) * top), 1)].sum() / work.sum())
+    return float(np.sort(work)[::-1][: max(round(len(work) * TOP), 1)].sum() / work.sum())
 
 
 def dispersion(submit: Array, window_s: float) -> float:

@@ -23,7 +23,7 @@ DEFAULT_MAX_PODS = 110
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 EVICTION_US = 300 * 1_000_000
 """The time for which pods tolerate an unready node (DefaultTolerationSeconds)."""
-_INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
+INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
 """Columns of ``nodes`` that do not affect a node's kind."""
 _RECORDINGS = ("ksched.traces.formats.kubectl", "ksched.traces.formats.audit_log")
 """The importers that read real Node objects."""
@@ -59,7 +59,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
     nodes: list[Node] = []
     changing, recorded = _at_start(trace), _has_recorded_nodes(trace)
     rows = trace.nodes.select(["name", "count"]).to_pylist()
-    for number, hardware in enumerate(trace.nodes.drop_columns(_INDIVIDUAL).to_pylist()):
+    for number, hardware in enumerate(trace.nodes.drop_columns(INDIVIDUAL).to_pylist()):
         machine = changing.get(number)
         if machine is not None:
             if not machine.there:
@@ -195,7 +195,7 @@ class _Machine:
     """The state of one node after some of its events."""
 
     def __init__(self, trace: Trace, row: int, events: Sequence[Row]) -> None:
-        hardware = trace.nodes.slice(row, 1).drop_columns(_INDIVIDUAL).to_pylist()[0]
+        hardware = trace.nodes.slice(row, 1).drop_columns(INDIVIDUAL).to_pylist()[0]
         self.hardware: dict[str, Any] = hardware
         # A node that joins before anything else happens to it was not there until then.
         self.there = not events or events[0]["kind"] != NodeEventKind.ADD

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from copy import copy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from itertools import chain, pairwise
-from types import MappingProxyType
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
@@ -39,8 +37,6 @@ _TEMPLATE = PodTemplateSpec.model_construct(
 
 _Contents = Iterator[tuple[str, "PodRows", bool]]
 """The workload annotation and the pods of some arrivals, and whether they belong to a service."""
-_Converter = Callable[[str, "PodRows", int], tuple[Any, ...]]
-"""Makes the ``objects`` of an arrival from its workload annotation, its pods and their number."""
 Expand = Literal["workloads", "pods"]
 
 
@@ -164,6 +160,7 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 """(problem, seed) -> order."""
 
 
+@dataclass(eq=False, repr=False)
 class Replay:
     """The arrivals of a trace, which create ``pods`` pods. Except in mode inflate, each pass builds them in chunks.
 
@@ -172,25 +169,14 @@ class Replay:
     the last pod would end if none waited.
     """
 
-    def __init__(
-        self,
-        mode: ReplayMode,
-        arrivals: int,
-        pods: int,
-        make: Callable[[], Iterable[Arrival]],
-        node_ranks: Array | None = None,
-        awaited: Mapping[int, int] = MappingProxyType({}),
-        last_ns: Callable[[], int] = lambda: 0,
-        think_ns: Mapping[int, int] = MappingProxyType({}),
-    ) -> None:
-        self.mode = mode
-        self.awaited = awaited
-        self.think_ns = think_ns
-        self.last_ns = last_ns
-        self.pods = pods
-        self.node_ranks = node_ranks
-        self._arrivals = arrivals
-        self._make = make
+    mode: ReplayMode
+    _arrivals: int
+    pods: int
+    _make: Callable[[], Iterable[Arrival]]
+    node_ranks: Array | None = None
+    awaited: Mapping[int, int] = field(default_factory=dict)
+    last_ns: Callable[[], int] = lambda: 0
+    think_ns: Mapping[int, int] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return self._arrivals
@@ -200,15 +186,12 @@ class Replay:
 
     def kept(self) -> Replay:
         """Return a replay that builds its arrivals once. Each pass gets copies, for the draws of its own seed."""
-        made, arrivals = copy(self), cache(lambda: list(self._make()))
-        made._make = lambda: [arrival.with_objects(arrival.objects) for arrival in arrivals()]
-        return made
+        arrivals = cache(lambda: list(self._make()))
+        return replace(self, _make=lambda: [arrival.with_objects(arrival.objects) for arrival in arrivals()])
 
     def changed(self, change: Callable[[Arrival], Arrival]) -> Replay:
         """Return a replay with ``change`` applied to each arrival."""
-        made = copy(self)
-        made._make = lambda: map(change, self._make())
-        return made
+        return replace(self, _make=lambda: map(change, self._make()))
 
 
 def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = False, rows: bool = False) -> Replay:
@@ -485,10 +468,9 @@ class _Submissions:
         chunk_of = np.cumsum(self._stop - self._start) // _CHUNK
         for begin, end in pairwise([*np.flatnonzero(np.diff(chunk_of, prepend=-1)).tolist(), len(self)]):
             chunk = slice(begin, end)
-            contents = self._templates(chunk, bare=bare)
-            yield self._arrivals(chunk, contents, _as_rows if rows else _as_objects)
+            yield self._arrivals(chunk, self._templates(chunk, bare=bare), rows=rows)
 
-    def _arrivals(self, chunk: slice, contents: _Contents, convert: _Converter) -> list[Arrival]:
+    def _arrivals(self, chunk: slice, contents: _Contents, *, rows: bool) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after
         numbers = self.work.workload_id[self._workload[chunk]].tolist()
         columns = (self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
@@ -498,7 +480,8 @@ class _Submissions:
             size = stop - start
             run = _ENDLESS * size if not completes else (lasts,) if size == 1 else tuple(self._run[start:stop].tolist())
             delete = None if completes or lasts < 0 else time + lasts
-            objects = (_deployment(name, pods, size),) if is_service and not pods.is_bare else convert(name, pods, size)
+            is_row = rows and (pods.is_bare or not is_service)
+            objects = (pods,) if is_row else _as_objects(name, pods, size, is_service)
             arrivals.append(
                 Arrival(time, objects, run, delete, name, censored, number, after.get(number, ()), (), is_whole)
             )
@@ -526,14 +509,10 @@ class _Submissions:
             )
 
 
-def _as_rows(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
-    return (pods,)
-
-
-def _as_objects(name: str, pods: PodRows, size: int) -> tuple[Any, ...]:
+def _as_objects(name: str, pods: PodRows, size: int, is_service: bool) -> tuple[Any, ...]:
     if pods.is_bare:
         return tuple([pods.bare_pod(name, position) for position in range(size)])
-    return (_job(name, _template(pods), size),)
+    return ((_deployment if is_service else _job)(name, _template(pods), size),)
 
 
 def _template(pods: PodRows) -> PodTemplateSpec:
@@ -541,8 +520,7 @@ def _template(pods: PodRows) -> PodTemplateSpec:
     return _TEMPLATE.replaced(metadata=metadata, spec=pods.spec)
 
 
-def _deployment(name: str, pods: PodRows, replicas: int) -> Deployment:
-    template = _template(pods)
+def _deployment(name: str, template: PodTemplateSpec, replicas: int) -> Deployment:
     labels, selected = template.metadata.labels, {WORKLOAD_ANNOTATION: name}
     spec = {
         "replicas": replicas,

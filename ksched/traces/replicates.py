@@ -37,8 +37,7 @@ def _microseconds(text: str) -> int:
 
 
 def _checked_duration(text: str) -> str:
-    if _microseconds(text) < 0:
-        raise ValueError("a duration cannot be negative")
+    _microseconds(text)
     return text
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -147,18 +146,12 @@ def available_traces(data: Path | None = None) -> list[TraceSource]:
 
 def trace_folders() -> list[Path]:
     """List the folders searched for named traces: $KSCHED_TRACES, ./traces, the repository's and the package's."""
-    return list(dict.fromkeys(folder.resolve() for folder in _candidates() if folder.is_dir()))
-
-
-def _candidates() -> Iterator[Path]:
-    for entry in os.environ.get(PATH_VARIABLE, "").split(os.pathsep):
-        if entry:
-            yield Path(entry)
-    yield Path.cwd() / "traces"
     package = Path(__file__).resolve().parent.parent
+    folders = [*map(Path, filter(None, os.environ.get(PATH_VARIABLE, "").split(os.pathsep))), Path("traces")]
     if (package.parent / "pyproject.toml").is_file():
-        yield package.parent / "traces"
-    yield package / "_shipped" / "traces"
+        folders.append(package.parent / "traces")
+    folders.append(package / "_shipped" / "traces")
+    return list(dict.fromkeys(folder.resolve() for folder in folders if folder.is_dir()))
 
 
 def data_folder(data: Path | None, name: str | None = None) -> Path:

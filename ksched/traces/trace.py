@@ -333,7 +333,8 @@ def _hash_array(digest: Any, array: pa.Array) -> None:
         for i in range(array.type.num_fields):
             _hash_array(digest, pc.struct_field(array, i))
     elif pa.types.is_map(array.type):
-        _hash_array(digest, array.cast(pa.list_(_entry(array.type))))
+        entry = pa.struct([("key", array.type.key_type), ("value", array.type.item_type)])
+        _hash_array(digest, array.cast(pa.list_(entry)))
     elif pa.types.is_list(array.type):
         digest.update(pc.fill_null(pc.list_value_length(array), 0).to_numpy().tobytes())
         _hash_array(digest, pc.list_flatten(array))
@@ -342,7 +343,3 @@ def _hash_array(digest: Any, array: pa.Array) -> None:
         digest.update("".join(array.drop_null().to_pylist()).encode())
     else:
         digest.update(array.fill_null(pa.scalar(0).cast(array.type)).to_numpy(zero_copy_only=False).tobytes())
-
-
-def _entry(map_type: pa.MapType) -> pa.DataType:
-    return pa.struct([pa.field("key", map_type.key_type), pa.field("value", map_type.item_type)])

@@ -19,6 +19,8 @@ from ksched.traces.schema import Column, TableSchema
 EXTENSION_PREFIX = "x_"
 PANDAS_INDEX = re.compile(r"__index_level_\d+__|level_\d+|index|Unnamed: \d+")
 """The column names under which pandas saves an index."""
+_REFERENCES = {"workload_id": "workloads", "node_id": "nodes", "constraint_set": "constraints", "spec_ref": "templates"}
+"""Columns of ``pods``, and the table whose column of the same name has their values."""
 
 
 def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
@@ -49,19 +51,21 @@ def conform(table: pa.Table, schema: TableSchema, where: str) -> pa.Table:
 
 def check_references(tables: Mapping[str, pa.Table], where: str) -> None:
     """Validate the constraints between columns and tables. An InputError names the table, column and row."""
-    pods, workloads, nodes = tables["pods"], tables["workloads"], tables["nodes"]
+    pods, nodes, of_pods = tables["pods"], tables["nodes"], f"{where}: pods"
     limits.NODES.check(pc.sum(nodes["count"]).as_py() or 0, where)
     limits.PODS.check(len(pods), where)
-    _refer(pods, "workload_id", workloads, "workload_id", where, "pods", "workloads")
-    _refer(pods, "node_id", nodes, "node_id", where, "pods", "nodes")
-    for column, other in (("constraint_set", "constraints"), ("spec_ref", "templates")):
-        if pods.column(column).null_count < pods.num_rows:
-            if other not in tables:
-                row = int(np.flatnonzero(pods.column(column).is_valid().to_numpy())[0])
-                raise _bad(where, "pods", column, row, f"refers to table {other}, which the trace does not have")
-            _refer(pods, column, tables[other], column, where, "pods", other)
-    _check_keys(pods, where)
-    _check_gpus(pods, where)
+    for column, other in _REFERENCES.items():
+        values = pods[column]
+        if values.null_count == len(values):
+            continue
+        if other not in tables:
+            row = pc.index(values.is_valid(), True).as_py()
+            raise _bad(of_pods, column, row, f"refers to table {other}, which the trace does not have")
+        known = pc.or_(values.is_null(), pc.is_in(values, value_set=tables[other][column].combine_chunks()))
+        if (row := pc.index(known, False).as_py()) >= 0:
+            raise _bad(of_pods, column, row, f"{values[row].as_py()} is not in table {other}")
+    _check_keys(pods, of_pods)
+    _check_gpus(pods, of_pods)
 
 
 def _check_names(table: pa.Table, schema: TableSchema, where: str) -> None:
@@ -100,7 +104,7 @@ def _cast(chunked: pa.ChunkedArray, target: pa.DataType, column: Column, where: 
         return array.cast(target)
     except pa.ArrowInvalid as error:
         row = first_failure(array, lambda part: part.cast(target))
-        raise _bad(where, None, column.name, row, f"{array[row].as_py()!r} is not a valid {target}") from error
+        raise _bad(where, column.name, row, f"{array[row].as_py()!r} is not a valid {target}") from error
 
 
 def _castable(source: pa.DataType, target: pa.DataType) -> bool:
@@ -157,7 +161,7 @@ def _spoken(target: pa.DataType) -> str:
 def _check_values(array: pa.Array, column: Column, where: str) -> None:
     if not column.nullable and array.null_count:
         row = int(np.flatnonzero(array.is_null().to_numpy(zero_copy_only=False))[0])
-        raise _bad(where, None, column.name, row, "is empty; the column must be complete")
+        raise _bad(where, column.name, row, "is empty; the column must be complete")
     if array.null_count == len(array):
         return
     if pa.types.is_floating(column.type):
@@ -184,7 +188,7 @@ def _check_values(array: pa.Array, column: Column, where: str) -> None:
 def _reject(bad: np.ndarray, array: pa.Array, column: Column, where: str, text: str) -> None:
     if bad.any():
         row = int(np.argmax(bad))
-        raise _bad(where, None, column.name, row, f"{array[row].as_py()!r} {text}")
+        raise _bad(where, column.name, row, f"{array[row].as_py()!r} {text}")
 
 
 def _check_unique(array: pa.Array, column: Column, where: str) -> None:
@@ -200,16 +204,7 @@ def _check_unique(array: pa.Array, column: Column, where: str) -> None:
         value = scalar.as_py()
         if value is not None and first.setdefault(value, row) != row:
             text = f"duplicate {value!r}, first in row {first[value] + 1}"
-            raise _bad(where, None, column.name, row, text)
-
-
-def _refer(table: pa.Table, column: str, other: pa.Table, key: str, where: str, name: str, other_name: str) -> None:
-    values = table.column(column)
-    known = pc.is_in(values, value_set=other.column(key).combine_chunks())
-    missing = np.flatnonzero(pc.and_(values.is_valid(), pc.invert(known)).to_numpy())
-    if len(missing):
-        row = int(missing[0])
-        raise _bad(where, name, column, row, f"{values[row].as_py()} is not in table {other_name}")
+            raise _bad(where, column.name, row, text)
 
 
 def _check_keys(pods: pa.Table, where: str) -> None:
@@ -222,7 +217,7 @@ def _check_keys(pods: pa.Table, where: str) -> None:
         first, row = (int(part[np.argmax(same)]) for part in (order[:-1], order[1:]))
         workload, index, attempt = (int(k[row]) for k in reversed(keys))
         text = f"duplicate pod: workload {workload}, index {index}, attempt {attempt} is in row {first + 1} too"
-        raise _bad(where, "pods", "workload_id", row, text)
+        raise _bad(where, "workload_id", row, text)
 
 
 def _check_gpus(pods: pa.Table, where: str) -> None:
@@ -234,7 +229,7 @@ def _check_gpus(pods: pa.Table, where: str) -> None:
     ):
         if bad.any():
             row = int(np.argmax(bad))
-            raise _bad(where, "pods", "gpu_milli", row, f"{int(milli[row])} with gpu_count {int(count[row])}: {text}")
+            raise _bad(where, "gpu_milli", row, f"{int(milli[row])} with gpu_count {int(count[row])}: {text}")
 
 
 def _plain(array: pa.Array | pa.ChunkedArray) -> pa.Array:
@@ -252,6 +247,5 @@ def _sorted(table: pa.Table, by: str | None) -> pa.Table:
     return table.take(np.argsort(times, kind="stable"))
 
 
-def _bad(where: str, table: str | None, column: str, row: int, text: str) -> InputError:
-    place = f"{where}: {table}" if table else where
-    return InputError(f"column {column}, row {row + 1}: {text}", where=place)
+def _bad(where: str, column: str, row: int, text: str) -> InputError:
+    return InputError(f"column {column}, row {row + 1}: {text}", where=where)

@@ -11,8 +11,9 @@ from scipy.sparse.csgraph import breadth_first_order, connected_components
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
+from ksched.traces.edit.tables import logical_pods
 from ksched.traces.remarks import left_out
-from ksched.traces.trace import Trace, column
+from ksched.traces.trace import Trace, column, workload_rows
 
 MOST_NAMED = 8
 
@@ -27,11 +28,7 @@ def counts(trace: Trace) -> Iterator[Finding]:
             "as the longest; evicted and failed attempts add no work"
         )
         yield Finding("retries", "info", text, {"rows": retried})
-    order = np.argsort(column(workloads, "workload_id"), kind="stable")
-    ids = column(workloads, "workload_id")[order]
-    logical = np.unique(np.stack([column(pods, "workload_id"), column(pods, "index")]), axis=1)
-    seen = np.bincount(np.searchsorted(ids, logical[0]), minlength=len(ids))
-    wrong = int((seen != column(workloads, "n_pods")[order]).sum())
+    wrong = int((logical_pods(workload_rows(trace), pods, len(workloads)) != column(workloads, "n_pods")).sum())
     if wrong:
         text = f"{wrong} workloads have a pod count that differs from n_pods"
         yield Finding("pod-count", "warning", text, {"workloads": wrong})
@@ -53,11 +50,10 @@ def dependencies(trace: Trace) -> Iterator[Finding]:
     if deps.null_count == len(deps):
         return
     ids = column(trace.workloads, "workload_id")
-    order = np.argsort(ids)
     waiting = np.asarray(pc.list_parent_indices(deps))
     wanted = np.asarray(pc.list_flatten(deps))
-    at = order[np.minimum(np.searchsorted(ids[order], wanted), len(ids) - 1)]
-    there = ids[at] == wanted
+    at = np.asarray(pc.index_in(wanted, trace.workloads["workload_id"]).fill_null(-1))
+    there = at >= 0
     if not there.all():
         first = int(np.argmin(there))
         text = (

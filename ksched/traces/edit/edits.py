@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -16,8 +15,6 @@ from ksched.traces.edit.jobs import chosen, joined, sampled
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
-from ksched.traces.schema import Manifest
-from ksched.traces.sources import load_trace
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, workload_rows
 
@@ -120,9 +117,11 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     """
     tables, manifest = trace.tables(), trace.manifest
     said: list[str] = []
-    for name, make in _steps(edits, data):
+
+    def apply(name: str, edit: Callable[..., Change], *arguments: object) -> None:
+        nonlocal tables, manifest
         try:
-            change = make(tables, manifest)
+            change = edit(tables, *arguments)
         except InputError as error:
             raise InputError(f"{name}: {error.message}", where=error.where, hint=error.hint) from None
         tables = change.tables
@@ -132,6 +131,26 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
             manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
         manifest = manifest.model_copy(update={"notes": (*manifest.notes, *change.notes)})
         said.append(f"{name}: {change.said}")
+
+    for source in edits.join:
+        apply(f"join {Path(source).name}", joined, manifest, source, data)
+    if edits.begin is not None or edits.to is not None:
+        name = f"from {edits.begin or 0}" + (f" to {edits.to}" if edits.to else "")
+        apply(name, window, manifest, edits.begin, edits.to)
+    if edits.where is not None:
+        apply(f"where {edits.where}", chosen, edits.where)
+    if edits.sample is not None:
+        apply(f"sample {edits.sample} by {edits.by}, seed {edits.seed}", sampled, edits.sample, edits.by, edits.seed)
+    if edits.load != 1:
+        apply(f"load {edits.load:g}", faster, edits.load)
+    if edits.nodes is not None:
+        apply(f"nodes {Path(edits.nodes).name}", other_machines, edits.nodes, data)
+    for number, mark in enumerate(edits.mark_nodes):
+        apply(f"mark nodes {mark}", marked_nodes, mark, [edits.seed, 1, number])
+    for kind, count in edits.node_counts.items():
+        apply(f"count of {kind} nodes {count}", resized, kind, count)
+    for number, job_mark in enumerate(edits.mark_jobs):
+        apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
     if not said:
         return trace
     changed = {
@@ -142,35 +161,3 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         "generator": None,
     }
     return Trace.from_tables(manifest.model_copy(update=changed), tables, trace.where)
-
-
-def _steps(edits: TraceEdits, data: Path | None) -> Iterator[tuple[str, Callable[[Tables, Manifest], Change]]]:
-    """List the requested edits as names and functions."""
-    for source in edits.join:
-        yield f"join {Path(source).name}", partial(_join, source, data)
-    if edits.begin is not None or edits.to is not None:
-        name = f"from {edits.begin or 0}" + (f" to {edits.to}" if edits.to else "")
-        yield name, lambda tables, manifest: window(tables, manifest, edits.begin, edits.to)
-    if edits.where is not None:
-        yield f"where {edits.where}", lambda tables, _: chosen(tables, edits.where or "")
-    if edits.sample is not None:
-        name = f"sample {edits.sample} by {edits.by}, seed {edits.seed}"
-        yield name, lambda tables, _: sampled(tables, edits.sample or "", edits.by, edits.seed)
-    if edits.load != 1:
-        yield f"load {edits.load:g}", lambda tables, _: faster(tables, edits.load)
-    if edits.nodes is not None:
-        yield f"nodes {Path(edits.nodes).name}", lambda tables, _: other_machines(tables, edits.nodes or "", data)
-    for number, mark in enumerate(edits.mark_nodes):
-        yield f"mark nodes {mark}", _step(marked_nodes, mark, [edits.seed, 1, number])
-    for kind, count in edits.node_counts.items():
-        yield f"count of {kind} nodes {count}", _step(resized, kind, count)
-    for number, job_mark in enumerate(edits.mark_jobs):
-        yield f"mark jobs {job_mark}", _step(marked_jobs, job_mark, [edits.seed, 2, number])
-
-
-def _step(edit: Callable[..., Change], *arguments: object) -> Callable[[Tables, Manifest], Change]:
-    return lambda tables, _: edit(tables, *arguments)
-
-
-def _join(source: str, data: Path | None, tables: Tables, manifest: Manifest) -> Change:
-    return joined(tables, manifest, load_trace(source, data=data))

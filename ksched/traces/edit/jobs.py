@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.accounting.arrays import encoded
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved, with_column
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
+from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
 MOST_NAMED = 10
@@ -75,9 +78,7 @@ def _names(codes: Array, values: type[EndState] | type[WorkloadKind]) -> Array:
 
 def texts_of(values: pa.ChunkedArray) -> Array:
     """Convert a text column to an object array, as filter expressions take it."""
-    texts = np.empty(len(values), dtype=object)
-    texts[:] = values.cast(pa.utf8()).to_pylist()
-    return texts
+    return np.array(values.cast(pa.utf8()).to_pylist(), dtype=object)
 
 
 def chosen(tables: Tables, expression: str) -> Change:
@@ -112,8 +113,7 @@ def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
     if by == "user":
         if workloads.column("user").null_count == workloads.num_rows:
             raise InputError("the trace has no users", hint="sample by job")
-        codes = workloads.column("user").combine_chunks().cast(pa.utf8()).dictionary_encode("encode").indices
-        group: Array = np.asarray(codes.to_numpy(zero_copy_only=False)).astype(np.int64)
+        group = encoded(workloads["user"])[0]
     else:
         group = _together(workloads)
     groups = int(group.max()) + 1
@@ -143,7 +143,6 @@ def _together(workloads: pa.Table) -> Array:
     from scipy.sparse.csgraph import connected_components
 
     ids = column(workloads, "workload_id")
-    order = np.argsort(ids, kind="stable")
     n = len(ids)
     has_parent = valid(workloads, "parent_id")
     links = [(np.flatnonzero(has_parent), column(workloads, "parent_id")[has_parent])]
@@ -151,12 +150,8 @@ def _together(workloads: pa.Table) -> Array:
     links.append((np.asarray(pc.list_parent_indices(deps)), np.asarray(pc.list_flatten(deps))))
     one, other = (np.concatenate([link[side] for link in links]) for side in (0, 1))
     # A parent need not be a row itself: such parents are numbered behind the rows.
-    known = np.isin(other, ids)
-    at = np.empty(len(other), dtype=np.int64)
-    at[known] = order[np.searchsorted(ids[order], other[known])]
-    absent, codes = np.unique(other[~known], return_inverse=True)
-    at[~known] = n + codes
-    size = n + len(absent)
+    numbered = pa.array(np.concatenate([ids, other])).dictionary_encode()
+    at, size = np.asarray(numbered.indices)[n:], len(numbered.dictionary)
     _, group = connected_components(coo_array((np.ones(len(one)), (one, at)), shape=(size, size)), directed=False)
     return np.asarray(np.unique(group[:n], return_inverse=True)[1])
 
@@ -180,8 +175,9 @@ NUMBERED = {"workload_id": "workloads", "pod_id": "pods", "constraint_set": "con
 """The table that defines each kind of ID."""
 
 
-def joined(tables: Tables, manifest: Manifest, other: Trace) -> Change:
-    """Add the jobs of ``other``, but not its nodes. Parts of one recording keep their offset; others start together."""
+def joined(tables: Tables, manifest: Manifest, source: str, data: Path | None) -> Change:
+    """Add the jobs of a trace, but not its nodes. Parts of one recording keep their offset; others start together."""
+    other = load_trace(source, data=data)
     if (manifest.time_quality == "none") != (other.manifest.time_quality == "none"):
         raise InputError("one of the traces has times, the other has none")
     added = {name: table for name, table in other.tables().items() if name in OWN_NUMBERS}

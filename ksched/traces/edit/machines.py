@@ -15,11 +15,13 @@ from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import texts_of
 from ksched.traces.edit.tables import Change, Tables, keep_nodes, with_column
-from ksched.traces.nodes import partition_label
+from ksched.traces.nodes import INDIVIDUAL, partition_label
 from ksched.traces.remarks import KINDS_REMOVED
+from ksched.traces.schema import NODES
+from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, column
+from ksched.traces.validate import conform
 
-INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
 ALL_NODES = "all"
 _MOST_NAMED = 3
 
@@ -34,7 +36,7 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
         # Another list has other kinds anyway, so only the GPU models that it lacks are named.
         gone = _gone(nodes.filter(pa.array(column(nodes, "gpu_count") > 0)), other, _gpu_models)
         summary = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
-        return Change(_on(tables, other), summary, notes=notes)
+        return Change(keep_nodes(tables, nodes.slice(0, 0)) | {"nodes": other}, summary, notes=notes)
     return resized(tables, ALL_NODES, wanted)
 
 
@@ -64,9 +66,7 @@ def nodes_of_kind(nodes: pa.Table, kind: str) -> Array:
     named = {"name": "name", "model": "gpu_model"} | {name: name for name in ("partition", "zone", "rack", "platform")}
     columns = {name: texts_of(nodes[source]) for name, source in named.items()}
     words = set(re.findall(r"[\w.-]+", kind.casefold()))
-    columns["name"] = texts_of(
-        pa.chunked_array([[_origin(name, words) for name in nodes["name"].to_pylist()]], pa.utf8())
-    )
+    columns["name"] = np.array([_origin(name, words) for name in columns["name"]], dtype=object)
     columns |= {"cpu": column(nodes, "cpu_milli") / 1000, "gpus": column(nodes, "gpu_count").astype(np.float64)}
     columns["memory"] = column(nodes, "memory_b").astype(np.float64)
     labels = [
@@ -129,20 +129,11 @@ def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[str, ...]]:
         from ksched.traces.jobs.clock import Clock
         from ksched.traces.jobs.node_list import node_table, read_nodes
         from ksched.traces.jobs.notes import node_notes
-        from ksched.traces.schema import NODES
-        from ksched.traces.validate import conform
 
         table, taken = read_nodes(name, {}, {})
         return conform(node_table(table.rows, taken, Clock(), 0), NODES, name), tuple(node_notes(table, taken))
-    from ksched.traces.sources import load_trace
 
     return load_trace(name, data=data).nodes, ()
-
-
-def _on(tables: Tables, nodes: pa.Table) -> Tables:
-    """Replace the trace's nodes with unrelated ones."""
-    none = keep_nodes(tables, tables["nodes"].slice(0, 0))
-    return {**none, "nodes": nodes}
 
 
 def _scaled(tables: Tables, selected: Array, wanted: int) -> Tables:

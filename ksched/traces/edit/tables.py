@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -52,35 +52,23 @@ def keep_pods(tables: Tables, keep: Array) -> Tables:
     """Keep the pods selected by a mask, and their workloads."""
     pods, workloads = tables["pods"], tables["workloads"]
     row = workload_rows(tables)
-    first = column(pods, "attempt") == 0
-    kept = _logical(row[keep], pods.filter(pa.array(keep)), workloads.num_rows)
-    if not first.all() or not keep.all():
-        lost = _logical(row, pods, workloads.num_rows) - kept
+    kept = logical_pods(row[keep], pods.filter(pa.array(keep)), workloads.num_rows)
+    if not keep.all() or column(pods, "attempt").any():
+        lost = logical_pods(row, pods, workloads.num_rows) - kept
         number = np.maximum(column(workloads, "n_pods") - lost, 0)
         workloads = with_column(workloads, "n_pods", number)
         gang = np.minimum(column(workloads, "gang_min"), np.maximum(number, 1))
         workloads = with_column(workloads, "gang_min", gang)
     pods, workloads = pods.filter(pa.array(keep)), workloads.filter(pa.array(kept > 0))
-    there = workloads.column("workload_id").combine_chunks()
-    parent = workloads.column("parent_id")
-    parent = pc.if_else(pc.is_in(parent, value_set=there), parent, None)
-    workloads = workloads.set_column(workloads.schema.get_field_index("parent_id"), "parent_id", parent)
+    workloads = _without_unknown(workloads, "parent_id", workloads["workload_id"])
     if workloads.column("deps").null_count < workloads.num_rows:
-        known = set(there.to_pylist())
+        known = set(workloads["workload_id"].to_pylist())
         left = [[i for i in deps or () if i in known] or None for deps in workloads.column("deps").to_pylist()]
         workloads = with_column(workloads, "deps", left)
-    result = {**tables, "pods": pods, "workloads": workloads}
-    if "pod_events" in tables:
-        of_kept = pc.is_in(tables["pod_events"].column("pod_id"), value_set=pods.column("pod_id").combine_chunks())
-        result["pod_events"] = tables["pod_events"].filter(of_kept)
-    if "usage" in tables:
-        usage = tables["usage"]
-        of_kept = pc.is_in(usage.column("subject_id"), value_set=pods.column("pod_id").combine_chunks())
-        result["usage"] = usage.filter(pc.or_(pc.not_equal(usage.column("subject"), 1), of_kept))
-    return result
+    return _keep_records({**tables, "pods": pods, "workloads": workloads}, "pod")
 
 
-def _logical(row: Array, pods: pa.Table, workloads: int) -> Array:
+def logical_pods(row: Array, pods: pa.Table, workloads: int) -> Array:
     """Count each workload's logical pods among ``pods``, ignoring retries."""
     pairs = np.unique(np.stack([row, column(pods, "index")]), axis=1)
     return np.bincount(pairs[0], minlength=workloads)
@@ -88,20 +76,27 @@ def _logical(row: Array, pods: pa.Table, workloads: int) -> Array:
 
 def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:
     """Keep ``nodes`` and drop recorded placements on other nodes."""
-    there = nodes.column("node_id").combine_chunks()
-    pods = tables["pods"]
-    placed = pods.column("node_id")
-    at = pods.schema.get_field_index("node_id")
-    pods = pods.set_column(at, "node_id", pc.if_else(pc.is_in(placed, value_set=there), placed, None))
-    result = {**tables, "nodes": nodes, "pods": pods}
-    if "node_events" in tables:
-        events = tables["node_events"]
-        result["node_events"] = events.filter(pc.is_in(events.column("node_id"), value_set=there))
+    pods = _without_unknown(tables["pods"], "node_id", nodes["node_id"])
+    return _keep_records({**tables, "nodes": nodes, "pods": pods}, "node")
+
+
+def _without_unknown(table: pa.Table, name: str, known: pa.ChunkedArray) -> pa.Table:
+    """Empty the references in a column that are not ``known``."""
+    kept = pc.if_else(pc.is_in(table[name], known), table[name], None)
+    return table.set_column(table.schema.get_field_index(name), name, kept)
+
+
+def _keep_records(tables: Tables, subject: Literal["pod", "node"]) -> Tables:
+    """Drop the events and the usage of pods, or of nodes, that are gone."""
+    key, events = f"{subject}_id", f"{subject}_events"
+    there = tables[f"{subject}s"][key]
+    if events in tables:
+        tables[events] = tables[events].filter(pc.is_in(tables[events][key], there))
     if "usage" in tables:
         usage = tables["usage"]
-        of_kept = pc.is_in(usage.column("subject_id"), value_set=there)
-        result["usage"] = usage.filter(pc.or_(pc.equal(usage.column("subject"), 1), of_kept))
-    return result
+        of_others = (column(usage, "subject") == 1) != (subject == "pod")
+        tables["usage"] = usage.filter(pc.or_(of_others, pc.is_in(usage["subject_id"], there)))
+    return tables
 
 
 FIRST = "first"
