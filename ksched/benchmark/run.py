@@ -86,7 +86,8 @@ def run_scenarios(
     """Run and measure ``policies`` (scenario -> label -> policy), with a result directory per scenario."""
     inputs = Inputs(folder / INPUTS)
     plans = {folder / name: plan_scenario(suite, name, named, inputs, data) for name, named in policies.items()}
-    sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache_folder(), time_limit_s=time_limit_s)
+    cache = cache_directory() / "runs"
+    sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache, time_limit_s=time_limit_s)
     return {name: measure(sweep.results, suite.scenarios[name]) for name, sweep in zip(policies, sweeps, strict=True)}
 
 
@@ -105,11 +106,6 @@ def plan_scenario(
     if (module := scenario.objective().function.__module__) == type(suite).__module__:
         keys["metrics"] = [f"{module}:{scenario.metric}"]
     return make_plan(inputs.experiment(keys, f"benchmark scenario {name}"), data=data)
-
-
-def cache_folder() -> Path:
-    """Return the folder of cached benchmark runs."""
-    return cache_directory() / "runs"
 
 
 def _with_gpu_devices(fragment: dict[str, Any]) -> dict[str, Any]:

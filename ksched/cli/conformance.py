@@ -15,7 +15,7 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
-    from ksched.conformance.run import Agreement, CaseResult, Difference
+    from ksched.conformance.run import Agreement, CaseResult
 
 _FIRST = 10
 _MOST_DIFFERENCES = 10
@@ -120,15 +120,10 @@ def _with_progress(result: Iterable[CaseResult], total: int) -> Iterator[CaseRes
 
 def _print_parts(totals: Agreement) -> None:
     """Print agreement per plugin, then for the whole profile."""
-    alone = sorted((plugin, part) for part, plugin in totals.values if plugin)
-    together = sorted((plugin, part) for part, plugin in totals.values if not plugin)
+    parts = sorted((name, part, totals.values_agreeing[part, name], n) for (part, name), n in totals.values.items())
     print_table("plugin", [(plugin, *counts) for plugin, counts in totals.by_plugin().items() if plugin], "values")
-    print_table("plugin and part", [_row(totals, f"{plugin} {part}", part, plugin) for plugin, part in alone], "values")
-    print_table("whole decision", [_row(totals, part, part, plugin) for plugin, part in together], "values")
-
-
-def _row(totals: Agreement, name: str, part: str, plugin: str) -> tuple[str, int, int]:
-    return name, totals.values_agreeing[part, plugin], totals.values[part, plugin]
+    print_table("plugin and part", [(f"{name} {part}", agree, n) for name, part, agree, n in parts if name], "values")
+    print_table("whole decision", [(part, agree, n) for name, part, agree, n in parts if not name], "values")
 
 
 def _print_case(result: CaseResult) -> None:
@@ -136,16 +131,12 @@ def _print_case(result: CaseResult) -> None:
     if result.error:
         typer.echo(f"  error: {result.error}")
     for difference in result.differences:
-        _print_difference(difference)
+        where = " ".join(part for part in (difference.plugin, difference.part, difference.where) if part)
+        known = f"  (known deviation: {difference.deviation})" if difference.deviation else ""
+        typer.echo(f"  {where}{known}")
+        typer.echo(f"    kube-scheduler  {difference.expected}")
+        typer.echo(f"    ksched          {difference.got}")
     typer.echo("")
-
-
-def _print_difference(difference: Difference) -> None:
-    where = " ".join(part for part in (difference.plugin, difference.part, difference.where) if part)
-    known = f"  (known deviation: {difference.deviation})" if difference.deviation else ""
-    typer.echo(f"  {where}{known}")
-    typer.echo(f"    kube-scheduler  {difference.expected}")
-    typer.echo(f"    ksched          {difference.got}")
 
 
 def _print_verdict(totals: Agreement, version: str, shown: int, out: Path | None) -> None:

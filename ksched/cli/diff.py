@@ -32,6 +32,7 @@ def diff(
 ) -> None:
     """Show where two runs of a workload diverge, how each policy scored the nodes, and the affected pods."""
     from ksched.inspection.diff import diff as compare_runs
+    from ksched.result_directory.axes import axis_values
 
     if (run_b is None) == (not a or not b):
         raise InputError(
@@ -42,7 +43,7 @@ def diff(
     if run_b is not None:
         found = compare_runs(run_a, run_b, count=count, experiment=experiment, data=data)
     else:
-        sides = [_axes(side or []) for side in (a, b)]
+        sides = [dict(axis_values(side or (), where="--a/--b")) for side in (a, b)]
         found = compare_runs(*sides, results=run_a, count=count, experiment=experiment, data=data)
     if output == "json":
         typer.echo(json.dumps(found.to_json(), indent=2))
@@ -50,13 +51,3 @@ def diff(
     from ksched.cli.diff_text import print_diff
 
     print_diff(found, limit=limit)
-
-
-def _axes(given: list[str]) -> dict[str, str]:
-    axes = {}
-    for text in given:
-        axis, equals, value = text.partition("=")
-        if not equals:
-            raise InputError(f"{text!r} is not of the form axis=value", where="--a/--b")
-        axes[axis] = value
-    return axes

@@ -114,15 +114,6 @@ def parse_arguments(text: str) -> dict[str, Any]:
     return arguments
 
 
-def warn_of_own_plugins(plan: Plan, directory: ResultDirectory, console: Console) -> None:
-    """Check each user plugin of the pending runs once and print its contract violations.
-
-    Violations may be deliberate, so only a plugin that hangs stops the experiment.
-    """
-    for plugin, args in _own_plugins(plan, directory):
-        warn_of_plugin(plugin, args, console)
-
-
 def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) -> None:
     """Print one plugin's contract violations; raise PluginContractError if it hangs."""
     from ksched.contract.check import PluginContractError, plugin_checks, plugin_warnings, printing, raise_violations
@@ -130,7 +121,7 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
     try:
         checks = plugin_checks(plugin.cls, args)
     except InputError as error:
-        console.print(f"warning: {error}", markup=False, highlight=False, soft_wrap=True)
+        console.print(f"warning: {error}", highlight=False, soft_wrap=True)
         return
     with printing(lines=0) as printed:
         try:
@@ -143,10 +134,11 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
     for text in (*found, printed.warning()):
         if text is not None:
             about = text if text.startswith("plugin ") else f"plugin {plugin.name}: {text}"
-            console.print(f"warning: {about}", markup=False, highlight=False, soft_wrap=True)
+            console.print(f"warning: {about}", highlight=False, soft_wrap=True)
 
 
-def _own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[PluginClass, dict[str, Any]]]:
+def own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[PluginClass, dict[str, Any]]]:
+    """Yield each user plugin of the pending runs once, with its arguments."""
     seen: set[object] = set()
     for spec in plan.selected:
         source = spec.scheduler

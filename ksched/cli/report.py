@@ -67,7 +67,7 @@ def report(
             figure_width=inches,
         )
     if beside is not None:
-        Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), markup=False, highlight=False)
+        Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), highlight=False)
     _print_page(page)
     _raise_failed_metrics(comparison)
     has_defaults = baseline is None and published is None and figure_width is None and figures and not own
@@ -140,7 +140,7 @@ def _print_table(comparison: Comparison, divergence: list[dict[str, Any]] | None
 
 
 def _print_page(page: Path) -> None:
-    Console().print(f"\nreport: {page}", markup=False, highlight=False, soft_wrap=True)
+    Console().print(f"\nreport: {page}", highlight=False, soft_wrap=True)
 
 
 def _divergence(directory: Path, axis: str, baseline: str) -> list[dict[str, Any]]:

@@ -79,9 +79,9 @@ def list_(
     same = [name for name in same_in_all(header, rows) if name in axes]
     print_table(out, header, rows, dispensable=(*(name for name in _LESS if name not in axes), *same))
     for row in frame[frame["status"] == "failed"].itertuples():
-        out.print(f"{row.run_id}: {str(row.error).splitlines()[0]}", markup=False, soft_wrap=True)
+        out.print(f"{row.run_id}: {str(row.error).splitlines()[0]}", soft_wrap=True)
     counts = frame["status"].value_counts()
-    out.print(", ".join(f"{counts[name]} {name}" for name in counts.index) or "no runs", markup=False)
+    out.print(", ".join(f"{counts[name]} {name}" for name in counts.index) or "no runs")
     _warn_about_windows(directories)
 
 
@@ -109,7 +109,7 @@ def diff(
         out.print("the same run: nothing that can change a result differs")
         return
     for row in frame.itertuples():
-        out.print(f"{row.what}\n  {_cell(row.one)} | {_cell(row.other)}", markup=False, highlight=False, soft_wrap=True)
+        out.print(f"{row.what}\n  {_cell(row.one)} | {_cell(row.other)}", highlight=False, soft_wrap=True)
 
 
 @app.command()
@@ -135,7 +135,7 @@ def prune(
     store = ResultStore(directory)
     found = find_prunable(store, known_kinds(what or ()))
     for item in found:
-        out.print(f"{item.kind:8} {short_path(item.path)}", markup=False, highlight=False, soft_wrap=True)
+        out.print(f"{item.kind:8} {short_path(item.path)}", highlight=False, soft_wrap=True)
     size = f"{len(found)} to remove, {sum(item.bytes for item in found) / _MIB:.1f} MiB"
     out.print(size if found else "nothing to remove")
     if dry_run or not found:

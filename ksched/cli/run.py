@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import DataFolder
-from ksched.cli.plugins import warn_of_own_plugins
+from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.errors import short_path
 
@@ -89,9 +89,7 @@ def run(
     if dry_run:
         _show_plan(plan, output)
         return
-    _check_plugins(plan, output)
-    run_one = partial(_run, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, events=events)
-    sweep = _announced(run_one, plan)
+    sweep = _run(plan, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, events=events)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
@@ -122,28 +120,15 @@ def compare(
     if dry_run:
         _show_plan(plan, output)
         return
-    _check_plugins(plan, output)
-    run_one = partial(
-        _run, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, find_divergences=False
+    sweep = _run(
+        plan, output, target, jobs=jobs, executor=executor, profile_plugins=profile_plugins, find_divergences=False
     )
-    sweep = _announced(run_one if target is None else partial(_until, target, run_one), plan)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
         report_if_changed(sweep.directory, figures=figures, jobs=jobs or min(default_jobs(), len(plan.selected)))
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
-
-
-def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
-    """Run batches of seeds until the intervals are narrow enough."""
-    from ksched.experiments.file import SEED
-    from ksched.experiments.sweep import run_in_batches
-    from ksched.report.analysis.precision import judge
-
-    selected = {spec.run_id for spec in plan.selected}
-    total = len({cell[SEED] for run in plan.runs if run.spec.run_id in selected for cell in run.cells})
-    return run_in_batches(plan, run_one, lambda directory, seeds: judge(directory, target, seeds, total).enough)
 
 
 def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, replicate: bool = False) -> Plan:
@@ -161,20 +146,6 @@ def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, r
         return make_plan(experiment, only=only or (), data=data, many=yes)
 
 
-def _check_plugins(plan: Plan, output: Path | None) -> None:
-    from ksched.experiments.sweep import default_output
-    from ksched.result_directory.layout import ResultDirectory
-
-    warn_of_own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name)), console)
-
-
-def _run(output: Path | None, plan: Plan, **options: Any) -> Sweep:
-    from ksched.experiments import run_plan
-
-    with exiting_on_interrupt():
-        return run_plan(plan, output, **options)
-
-
 @contextmanager
 def exiting_on_interrupt() -> Iterator[None]:
     """On Ctrl-C during a sweep, print how to resume and exit with code 130."""
@@ -183,13 +154,22 @@ def exiting_on_interrupt() -> Iterator[None]:
     try:
         yield
     except Interrupted as stopped:
-        console.print(str(stopped), markup=False)
+        console.print(str(stopped))
         raise typer.Exit(130) from None
 
 
-def _announced(run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
+def _run(plan: Plan, output: Path | None, target: Target | None = None, **options: Any) -> Sweep:
+    """Check the user's plugins, run a plan with the ``options`` of run_plan, and print how many runs were made."""
+    from ksched.experiments.sweep import default_output, run_plan
+    from ksched.result_directory.layout import ResultDirectory
+
+    # Violations may be deliberate, so only a plugin that hangs stops the experiment.
+    for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
+        warn_of_plugin(plugin, args, console)
+    run_one: Callable[[Plan], Sweep] = partial(run_plan, output=output, **options)
     started = time.monotonic()
-    sweep = run_one(plan)
+    with exiting_on_interrupt():
+        sweep = run_one(plan) if target is None else _until(target, run_one, plan)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
         from ksched.report.export.load_curves import write_exports
@@ -197,10 +177,20 @@ def _announced(run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
         write_exports(sweep.directory)
     console.print(
         f"{len(result.done)} runs done in {time.monotonic() - started:.1f} s, {len(result.kept)} kept, "
-        f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}",
-        markup=False,
+        f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}"
     )
     return sweep
+
+
+def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
+    """Run batches of seeds until the intervals are narrow enough."""
+    from ksched.experiments.file import SEED
+    from ksched.experiments.sweep import run_in_batches
+    from ksched.report.analysis.precision import judge
+
+    selected = {spec.run_id for spec in plan.selected}
+    total = len({cell[SEED] for run in plan.runs if run.spec.run_id in selected for cell in run.cells})
+    return run_in_batches(plan, run_one, lambda directory, seeds: judge(directory, target, seeds, total).enough)
 
 
 def _show_plan(plan: Plan, output: Path | None) -> None:
@@ -219,9 +209,7 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
     print_table(out, header, rows, dispensable=[name for name in same_in_all(header, rows) if name in axes])
     if len(states) > _SHOWN_RUNS:
         out.print(f"... and {len(states) - _SHOWN_RUNS:,} more")
-    console.print(
-        f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}", markup=False
-    )
+    console.print(f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}")
 
 
 _SHOWN_PLUGINS = 20
@@ -245,9 +233,7 @@ def print_timing(sweep: Sweep) -> None:
     console.print(f"\nPlugin timing, {times['run_id'].nunique()} runs, {total:.3g} s in total")
     console.print(table)
     if len(rows) > _SHOWN_PLUGINS:
-        console.print(
-            f"... and {len(rows) - _SHOWN_PLUGINS} more: ksched.timing({str(sweep.directory)!r})", markup=False
-        )
+        console.print(f"... and {len(rows) - _SHOWN_PLUGINS} more: ksched.timing({str(sweep.directory)!r})")
 
 
 def _timing_cells(row: dict[Any, Any], total: float) -> tuple[str, ...]:
@@ -287,9 +273,9 @@ def tune(
             data=data,
             jobs=jobs,
             executor=executor,
-            progress=lambda progress: console.print(str(progress), markup=False, highlight=False),
+            progress=lambda progress: console.print(str(progress), highlight=False),
         )
     for warning in tuned.remarks:
-        console.print(f"warning: {warning}", markup=False, highlight=False)
+        console.print(f"warning: {warning}", highlight=False)
     report(tuned.sweep.directory)
     typer.echo(f"all trials: {short_path(tuned.search)}/trials.csv\n\n{dump([tuned.policies])}", nl=False)

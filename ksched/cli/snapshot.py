@@ -49,7 +49,8 @@ def snapshot(
             where="ksched snapshot",
             hint="install it, or run `kubectl get ... -A -o json` where it is: ksched explain -f reads that",
         )
-    command = [kubectl, *(["--context", context] if context else []), *_kubeconfig(kubeconfig), "get"]
+    flags = {"--context": context, "--kubeconfig": kubeconfig}
+    command = [kubectl, *(word for flag, value in flags.items() if value for word in (flag, str(value))), "get"]
     counts: Counter[str] = Counter()
     with nullcontext(sys.stdout) if str(output) == "-" else written_whole(output) as file:
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
@@ -62,10 +63,6 @@ def snapshot(
     plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *OF_ADMISSION)}
     found = ", ".join(f"{count} {plurals[kind]}" for kind, count in counts.items())
     typer.echo(f"{output}: {found or 'nothing'}", err=str(output) == "-")
-
-
-def _kubeconfig(path: Path | None) -> list[str]:
-    return [] if path is None else ["--kubeconfig", str(path)]
 
 
 def _others(*, built_in: bool) -> list[str]:

@@ -197,7 +197,7 @@ def edit(
     manifest = write_trace(made, output, force=force)
     console = Console(soft_wrap=True, highlight=False)
     for line in manifest.edits:
-        console.print(line, markup=False)
+        console.print(line)
     _print_written(output, made, manifest)
 
 
@@ -230,7 +230,7 @@ def describe(
     with replacing(path, "cannot be written") as file:
         svg = workload(loaded.name, found).svg()
         file.write_bytes(pdf(svg) if path.suffix == ".pdf" else svg.encode())
-    Console(soft_wrap=True, highlight=False).print(f"figure: {path}", markup=False)
+    Console(soft_wrap=True, highlight=False).print(f"figure: {path}")
 
 
 @app.command()
@@ -267,7 +267,7 @@ def fit(
         output.write_text(text, encoding="utf-8")
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", where=str(output)) from None
-    console.print(f"settings: {output}; ksched traces generate --config {output} -o DIR", markup=False)
+    console.print(f"settings: {output}; ksched traces generate --config {output} -o DIR")
 
 
 def shown(value: float) -> str:
@@ -363,7 +363,7 @@ def check(
     from ksched.traces.check import check as find
 
     loaded = load_trace(trace, data=data)
-    with _status(f"checking {loaded.name}"):
+    with Console(stderr=True).status(f"checking {loaded.name}"):
         findings = find(loaded, schedulable)
     table = Table("severity", "code", "finding", title=f"{loaded.name}: {len(findings)} findings", box=None)
     for finding in findings:
@@ -397,7 +397,7 @@ def convert(
     source, _, named = source.partition(":")
     pod_list = pod_list or named
     variant = f"{pod_list or 'default'}@{nodes}" if source == "openb" and "@" not in pod_list else pod_list
-    with _status(f"reading {source}"):
+    with Console(stderr=True).status(f"reading {source}"):
         trace = read_format(source, variant, data)
         manifest = write_trace(trace, output, force=force)
     print_import_notes(manifest)
@@ -427,7 +427,7 @@ def generate(
     if load is not None:
         given["load"] = {"cpu": load, "memory": load, "gpu": load}
     chosen = read_settings(config, given, name=output.resolve().name)
-    with _status(f"generating {chosen.pods:,} pods"):
+    with Console(stderr=True).status(f"generating {chosen.pods:,} pods"):
         trace = make(chosen)
         manifest = write_trace(trace, output, force=force)
     _print_written(output, trace, manifest)
@@ -435,7 +435,3 @@ def generate(
 
 def _print_written(output: Path, trace: Trace, manifest: Manifest) -> None:
     Console(soft_wrap=True).print(f"{output}: {contents(trace)}; content hash {manifest.content_hash}", highlight=False)
-
-
-def _status(text: str) -> Any:
-    return Console(stderr=True).status(text)

@@ -114,14 +114,12 @@ class DaskCluster(Executor):
         from distributed import KilledWorker
 
         run_id = self._futures.pop(future)
-        if future.status == "cancelled":  # the scheduler forgot it, for example because it was restarted
+        # A run is cancelled if the scheduler forgot it, for example because it was restarted.
+        if future.status == "cancelled" or isinstance(error := future.exception(), KilledWorker):
             return Outcome(run_id, "lost")
-        error = future.exception()
         if error is None:
             outcome: Outcome = future.result()
             return outcome
-        if isinstance(error, KilledWorker):
-            return Outcome(run_id, "lost")
         if isinstance(error, KschedError):
             raise error
         raise InputError(

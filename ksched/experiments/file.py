@@ -496,13 +496,10 @@ def _checked(document: Document, axis: Axis, at: KeyPath) -> Axis:
 
 def _baseline(document: Document, raw: dict[str, str], axes: dict[str, Axis]) -> dict[str, str]:
     """Return the baseline as axis -> value name; without one, the first policy of the file."""
-    if not raw:
-        return {"policy": axes["policy"].values[0].name}
-    baseline = {}
     for name, value in raw.items():
         where = document.where(("baseline", name))
-        baseline[name] = find_value(find_axis(axes, name, where=where), value, where=where).name
-    return baseline
+        find_value(find_axis(axes, name, where=where), value, where=where)
+    return raw or {"policy": axes["policy"].values[0].name}
 
 
 def find_axis(axes: dict[str, Axis], name: str, *, where: str) -> Axis:

@@ -231,30 +231,23 @@ class _Resolver:
 
     def _policy(self, fragment: Fragment, kubernetes: str, *, gangs: bool = False, apart: bool = False) -> _Policy:
         key = repr([fragment.data, kubernetes, gangs, apart])  # not yet validated, so it may not be JSON
-        if key not in self._policies:
-            model = validated(PolicyFragment, fragment)
-            source = scheduler_source(model, self._experiment.folder, where=fragment.where(), kubernetes=kubernetes)
-            if model.command is not None:
-                self._policies[key] = self._external_policy(model, source, fragment.where())
-                return self._policies[key]
+        if key in self._policies:
+            return self._policies[key]
+        model, folder, where = validated(PolicyFragment, fragment), self._experiment.folder, fragment.where()
+        source = scheduler_source(model, folder, where=where, kubernetes=kubernetes)
+        if model.command is not None:
+            external, passive = external_scheduler(model, source.data, folder, where), replace(source, data={})
+            policy = _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {}, [])
+        else:
             if gangs:
                 source = keeping_gangs_whole(source, one_per_node=apart)
-            configuration = source.load()
-            for profile in configuration.profiles if gangs else ():
-                check_group_placement(profile, fragment.where())
-            self._policies[key] = _Policy(
-                source,
-                configuration,
-                canonical_policy(configuration),
-                configuration.source_hashes(),
-                declaring_plugins(configuration.profiles),
-            )
-        return self._policies[key]
-
-    def _external_policy(self, model: PolicyFragment, source: SchedulerSource, where: str) -> _Policy:
-        external = external_scheduler(model, source.data, self._experiment.folder, where)
-        passive = replace(source, data={})
-        return _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {}, [])
+            loaded = source.load()
+            for profile in loaded.profiles if gangs else ():
+                check_group_placement(profile, where)
+            canonical = canonical_policy(loaded)
+            policy = _Policy(source, loaded, canonical, loaded.source_hashes(), declaring_plugins(loaded.profiles))
+        self._policies[key] = policy
+        return policy
 
     def _cluster_options(self, fragment: Fragment) -> tuple[ClusterOptions, ClusterOptions]:
         """Return the options as written, and with their files resolved."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -57,8 +58,9 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
             found.append(_prunable("stale", store.run_folder(run_id), run_id))
         if store.failed_folder(run_id).is_dir() and "failed" in kinds:
             found.append(_prunable("failed", store.failed_folder(run_id), run_id))
-    if "partial" in kinds:
-        found += [_prunable("partial", path, "") for path in _old(store.partial)]
+    if "partial" in kinds and store.partial.is_dir():
+        old = (path for path in store.partial.iterdir() if time.time() - path.stat().st_mtime > _OLD_S)
+        found += [_prunable("partial", path, "") for path in sorted(old)]
     return found
 
 
@@ -66,17 +68,11 @@ def prune(store: ResultStore, found: list[Prunable]) -> list[Prunable]:
     """Remove what was found; a run that another process is computing stays. Returns what was removed."""
     removed = []
     for item in found:
-        try:
-            if item.run_id:
-                with store.claim(item.run_id):
-                    _remove(store, item.path)
-                if item.kind == "stale":
-                    _remove(store, store.timing_file(item.run_id))
-            else:
-                _remove(store, item.path)
-        except Claimed:
-            continue
-        removed.append(item)
+        with suppress(Claimed), store.claim(item.run_id) if item.run_id else nullcontext():
+            _remove(store, item.path)
+            if item.kind == "stale":
+                _remove(store, store.timing_file(item.run_id))
+            removed.append(item)
     update_dataset(store)
     return removed
 
@@ -90,11 +86,6 @@ def _remove(store: ResultStore, path: Path) -> None:
             shutil.rmtree(doomed)
         else:
             path.unlink(missing_ok=True)
-
-
-def _old(folder: Path) -> Iterator[Path]:
-    if folder.is_dir():
-        yield from sorted(p for p in folder.iterdir() if time.time() - p.stat().st_mtime > _OLD_S)
 
 
 def _prunable(kind: Kind, path: Path, run_id: str) -> Prunable:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter, deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 
@@ -65,16 +65,59 @@ def run_all(
     ``is_open`` stays so: its processes take seconds to start, and can do further runs. Raises InputError when results
     cannot be written, Interrupted on Ctrl-C.
     """
-    sweep = _Sweep(specs, store, simulate, executor, watcher or Watcher())
+    result, watcher = SweepResult(), watcher or Watcher()
     try:
         with nullcontext() if is_open else executor:
-            sweep.run()
+            for outcome in _outcomes(specs, store, simulate, executor, watcher):
+                result.add(outcome)
+                watcher.finished(outcome)
     except KeyboardInterrupt:
-        finished = len(sweep.result.done) + len(sweep.result.kept)
+        finished = len(result.done) + len(result.kept)
         raise Interrupted(
             f"interrupted: {finished} of {len(specs)} runs are finished in {store.root}\n  repeat the command to resume"
         ) from None
-    return sweep.result
+    return result
+
+
+def _outcomes(
+    specs: Sequence[RunSpec], store: ResultStore, simulate: Simulate, executor: Executor, watcher: Watcher
+) -> Iterator[Outcome]:
+    """Yield each run's final outcome. Until then it waits, the executor has it, or another process has."""
+    waiting, losses = WaitingRuns(), Counter[str]()
+    running: dict[str, RunSpec] = {}
+    elsewhere: deque[RunSpec] = deque()
+    for spec in specs:
+        if store.state(spec.run_id) == "done":
+            store.relabel(spec.run_id, spec.axes)
+            yield Outcome(spec.run_id, "kept")
+        else:
+            waiting.add(spec)
+    while waiting or running or elsewhere:
+        if not waiting and not running:
+            # When the other process commits its runs they are kept, when it dies they are ours.
+            watcher.waiting(f"waiting for {len(elsewhere)} runs of another process")
+            time.sleep(_POLL_S)
+            while elsewhere:
+                waiting.add(elsewhere.popleft())
+        # Workers whose group has runs left come first, before others choose from it.
+        for group in sorted(executor.room() if waiting else (), key=waiting.has, reverse=True)[: len(waiting)]:
+            spec = waiting.take(group)
+            running[spec.run_id] = spec
+            executor.submit(Task(spec, store, simulate))
+        for outcome in executor.completed(watcher.running):
+            spec = running.pop(outcome.run_id)
+            if outcome.status == "busy":
+                elsewhere.append(spec)
+            elif outcome.status != "lost":
+                yield outcome
+            elif losses[spec.run_id] < LOSSES_ALLOWED:
+                losses[spec.run_id] += 1
+                waiting.add(spec)
+            else:
+                message = "the worker process died twice during this run (it crashed, ran out of memory, or was killed)"
+                record_failure(spec, store, message, message + "\n")
+                yield Outcome(spec.run_id, "failed", message)
+        watcher.tick()
 
 
 class WaitingRuns:
@@ -118,75 +161,3 @@ class WaitingRuns:
             raise IndexError("no run is pending")
         fresh = (group for group in self._groups if group not in self._begun)
         return next(fresh, None) or max(self._groups, key=lambda group: len(self._groups[group]))
-
-
-class _Sweep:
-    """The runs of one invocation: those that wait, those an executor has, those another process has."""
-
-    def __init__(
-        self, specs: Sequence[RunSpec], store: ResultStore, simulate: Simulate, executor: Executor, watcher: Watcher
-    ) -> None:
-        self.result = SweepResult()
-        self._store = store
-        self._simulate = simulate
-        self._executor = executor
-        self._watcher = watcher
-        self._specs = specs
-        self._waiting = WaitingRuns()
-        self._running: dict[str, RunSpec] = {}
-        self._elsewhere: list[RunSpec] = []
-        self._losses: Counter[str] = Counter()
-
-    def run(self) -> None:
-        for spec in self._specs:
-            if self._store.state(spec.run_id) == "done":
-                self._store.relabel(spec.run_id, spec.axes)
-                self._note(Outcome(spec.run_id, "kept"))
-            else:
-                self._waiting.add(spec)
-        while self._waiting or self._running or self._elsewhere:
-            if not self._waiting and not self._running:
-                self._wait_for_others()
-            self._hand_out()
-            for outcome in self._executor.completed(self._watcher.running):
-                self._ended(outcome)
-            self._watcher.tick()
-
-    def _hand_out(self) -> None:
-        if not self._waiting:
-            return
-        # Workers whose group has runs left come first, before others choose from it.
-        for group in sorted(self._executor.room(), key=self._waiting.has, reverse=True)[: len(self._waiting)]:
-            spec = self._waiting.take(group)
-            self._running[spec.run_id] = spec
-            self._executor.submit(Task(spec, self._store, self._simulate))
-
-    def _wait_for_others(self) -> None:
-        # When the other process commits its runs they are kept, when it dies they are ours.
-        self._watcher.waiting(f"waiting for {len(self._elsewhere)} runs of another process")
-        time.sleep(_POLL_S)
-        for spec in self._elsewhere:
-            self._waiting.add(spec)
-        self._elsewhere.clear()
-
-    def _ended(self, outcome: Outcome) -> None:
-        spec = self._running.pop(outcome.run_id)
-        if outcome.status == "busy":
-            self._elsewhere.append(spec)
-        elif outcome.status == "lost":
-            self._losses[spec.run_id] += 1
-            if self._losses[spec.run_id] <= LOSSES_ALLOWED:
-                self._waiting.add(spec)
-            else:
-                self._note(self._given_up(spec))
-        else:
-            self._note(outcome)
-
-    def _given_up(self, spec: RunSpec) -> Outcome:
-        message = "the worker process died twice during this run (it crashed, ran out of memory, or was killed)"
-        record_failure(spec, self._store, message, message + "\n")
-        return Outcome(spec.run_id, "failed", message)
-
-    def _note(self, outcome: Outcome) -> None:
-        self.result.add(outcome)
-        self._watcher.finished(outcome)

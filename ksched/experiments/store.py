@@ -11,7 +11,7 @@ import os
 import shutil
 import socket
 import threading
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -63,16 +63,6 @@ class ResultStore(ResultDirectory):
         """Return the folder for inputs given as Python objects. Raise InputError as :meth:`create` does."""
         self._check_owner(experiment)
         return self.root / INPUTS
-
-    def restore(self, cache: Path, run_ids: Iterable[str]) -> None:
-        """Take missing runs from ``cache``, a folder of runs that several result directories share."""
-        for run_id in run_ids:
-            _link_run(cache / run_id, self.run_folder(run_id))
-
-    def share(self, cache: Path, run_ids: Iterable[str]) -> None:
-        """Add finished runs to ``cache``."""
-        for run_id in run_ids:
-            _link_run(self.run_folder(run_id), cache / run_id)
 
     def _check_owner(self, experiment: str) -> None:
         if self.root.exists() and not self.root.is_dir():
@@ -148,10 +138,6 @@ class ResultStore(ResultDirectory):
         if facts.get("axes") != dict(axes):
             self.write(path, pretty_json({**facts, "axes": dict(axes)}))
 
-    def write_timing(self, run_id: str, timing: Mapping[str, Any]) -> None:
-        """Wall-clock figures of one run, beside the results."""
-        self.write(self.timing_file(run_id), pretty_json(timing))
-
     def write_origin(self, experiment: Path, data: Path | None) -> None:
         """Note where the experiment file and the outside traces are."""
         places = {"experiment": str(experiment.resolve()), "data": None if data is None else str(data.resolve())}
@@ -202,7 +188,7 @@ def writing(root: Path, temporary: Path | None = None) -> Iterator[None]:
         ) from error
 
 
-def _link_run(source: Path, target: Path) -> None:
+def link_run(source: Path, target: Path) -> None:
     """Copy a run atomically, by hard links if possible. A failure only means that the run is simulated again."""
     if source.is_dir() and not target.exists():
         staging = target.with_name(f".{target.name}.{os.getpid()}")
@@ -265,22 +251,18 @@ def update_dataset(store: ResultStore) -> None:
 def _update_parts(store: ResultStore, table: str, finished: set[str]) -> None:
     folder = store.tables / table
     # A simulation need not fill every table, and a folder without a part is no data set.
-    filled = {run_id for run_id in finished if _file(store, table, run_id).exists()}
-    if not filled and not folder.exists():
+    files = {f"{RUN}={_name(run_id)}": store.run_folder(run_id) / f"{table}.parquet" for run_id in finished}
+    wanted = {name: file for name, file in files.items() if file.exists()}
+    if not wanted and not folder.exists():
         return
     folder.mkdir(parents=True, exist_ok=True)
-    wanted = {f"{RUN}={_name(run_id)}": run_id for run_id in filled}
     present = set(os.listdir(folder))
     for name in sorted(present.difference(wanted)):
         shutil.rmtree(folder / name, ignore_errors=True)
-    for name, run_id in sorted(wanted.items()):
+    for name, file in sorted(wanted.items()):
         part = folder / name / _PART
         if not part.exists():
-            _link(part, _file(store, table, run_id))
-
-
-def _file(store: ResultStore, table: str, run_id: str) -> Path:
-    return store.run_folder(run_id) / f"{table}.parquet"
+            _link(part, file)
 
 
 def _name(run_id: str) -> str:

@@ -17,7 +17,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
-from ksched.experiments.store import ResultStore, update_dataset
+from ksched.experiments.store import ResultStore, link_run, update_dataset
 from ksched.experiments.time_limit import limited
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.runs.simulation import simulate
@@ -209,15 +209,16 @@ def create_store(plan: Plan, root: Path) -> ResultStore:
 @contextmanager
 def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[ResultStore]:
     """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
-    store, run_ids = create_store(plan, root), [spec.run_id for spec in plan.selected]
-    if cache is not None:
-        store.restore(cache, run_ids)
+    store = create_store(plan, root)
+    cached = {store.run_folder(spec.run_id): cache / spec.run_id for spec in plan.selected} if cache else {}
+    for own, shared in cached.items():
+        link_run(shared, own)
     try:
         yield store
     finally:
         update_dataset(store)
-        if cache is not None:
-            store.share(cache, run_ids)
+        for own, shared in cached.items():
+            link_run(own, shared)
 
 
 def _watcher(total: int, progress: bool) -> AbstractContextManager[Watcher]:

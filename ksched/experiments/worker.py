@@ -11,7 +11,7 @@ from typing import Any
 
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
-from ksched.experiments.store import Claimed, ResultStore
+from ksched.experiments.store import Claimed, ResultStore, pretty_json
 from ksched.experiments.worker_process import release_memory
 from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.run_spec import Outcome, Progress, RunOutput, RunSpec, Simulate
@@ -76,7 +76,7 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     release_memory()  # before Parquet is written, which takes memory too
     store.commit(spec.run_id, _finished_facts(spec, output), output.tables)
-    store.write_timing(spec.run_id, _timing(output, wall, cpu))
+    store.write(store.timing_file(spec.run_id), pretty_json(_timing(output, wall, cpu)))
     release_memory()
     return Outcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
 

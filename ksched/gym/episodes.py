@@ -11,7 +11,7 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
-from ksched.experiments.file import FILE, Experiment, load_experiment
+from ksched.experiments.file import FILE, load_experiment
 from ksched.experiments.identity import canonical_json
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
@@ -40,6 +40,7 @@ class Episodes:
         cluster: Mapping[str, Any] | None,
         data: Path | str | None,
     ) -> None:
+        chosen = [*only]
         path = Path(source) if isinstance(source, str | Path) else None
         if path is not None and (path.is_file() or (path / FILE).is_file()):
             if replay or cluster or nodes is not None or isinstance(policy, Mapping):
@@ -48,14 +49,17 @@ class Episodes:
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            self.runs = _of_experiment(path, policy, only, data)
+            experiment = load_experiment(path)
+            if policy is not None or not any(one.startswith("policy=") for one in chosen):
+                chosen.append(f"policy={policy or experiment.axes['policy'].names[0]}")
         else:
-            if [*only]:
+            if chosen:
                 raise InputError("only= chooses among the runs of an experiment file", where=str(source))
             given = {"replay": replay, "cluster": cluster}
             keys = {"name": "gym", **{key: value for key, value in given.items() if value}}
             experiment = inline_experiment({"agent": policy}, source, nodes, (), Inputs(), keys, CALLER)
-            self.runs = _distinct_runs(experiment, (), data)
+        plan = make_plan(experiment, only=chosen, data=None if data is None else Path(data))
+        self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
         if any(run.external for run in self.runs):
             raise InputError("an agent cannot act for an external scheduler", where=CALLER)
         self.nodes = max(trace_of(run).nodes.num_rows for run in self.runs)
@@ -66,18 +70,3 @@ class Episodes:
         drawn = int(rng.integers(*_DRAWN_SEEDS))
         number = int(rng.integers(len(self.runs)))
         return number, replace(self.runs[number], seed=drawn if seed is None else seed)
-
-
-def _of_experiment(
-    path: Path, policy: Mapping[str, Any] | str | None, only: Iterable[str], data: Path | str | None
-) -> list[RunSpec]:
-    experiment = load_experiment(path)
-    chosen = [*only]
-    if policy is not None or not any(one.startswith("policy=") for one in chosen):
-        chosen.append(f"policy={policy or experiment.axes['policy'].names[0]}")
-    return _distinct_runs(experiment, chosen, data)
-
-
-def _distinct_runs(experiment: Experiment, only: Iterable[str], data: Path | str | None) -> list[RunSpec]:
-    plan = make_plan(experiment, only=[*only], data=None if data is None else Path(data))
-    return [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]

@@ -6,7 +6,6 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Protocol
 
 from ksched.errors import InputError
 from ksched.framework import Decision
@@ -78,18 +77,20 @@ class Episode:
         return own.has_less_uptime(other) if only_services else shortfall({"": own}, {"": other}) is not None
 
 
-class Reward(Protocol):
-    """The interface for step and terminal rewards."""
+class Reward:
+    """The rewards of an episode; by default there are none."""
 
     def after(self, step: Step) -> float:
-        """The reward for one choice."""
+        """Return the reward for one choice."""
+        return 0.0
 
     def at_end(self, episode: Episode) -> float:
         """Return the terminal reward."""
+        return 0.0
 
 
 @dataclass(frozen=True)
-class PerStep:
+class PerStep(Reward):
     """A function of the :class:`Step`."""
 
     function: Callable[[Step], float]
@@ -102,17 +103,13 @@ class PerStep:
         except (TypeError, ValueError):
             raise InputError(f"the function returned {reward!r}, expected a number", where="reward") from None
 
-    def at_end(self, episode: Episode) -> float:
-        """Nothing is added."""
-        return 0.0
 
-
-class Waiting:
+class Waiting(Reward):
     """Minus the time that pods waited, shared out over all pods of the run."""
 
     def after(self, step: Step) -> float:
-        """See :class:`Reward`."""
-        return waiting(step)
+        """Over an episode this adds up to minus the mean time in seconds that a pod waited for its node."""
+        return -step.waited_s / step.pods
 
     def at_end(self, episode: Episode) -> float:
         """Penalize less work. At a horizon only lost uptime counts: jobs could still run, and have paid for waiting."""
@@ -123,15 +120,11 @@ class Waiting:
 
 
 @dataclass(frozen=True)
-class OfResults:
+class OfResults(Reward):
     """One number of a metric, negative where less is better."""
 
     metric: Metric
     part: str
-
-    def after(self, step: Step) -> float:
-        """The result tables are not there yet."""
-        return 0.0
 
     def at_end(self, episode: Episode) -> float:
         """The value over the finished run, with a penalty for less work."""
@@ -159,14 +152,6 @@ class OfResults:
 def _penalized(own: float, reference: float) -> float:
     """Return a value far below both the agent's return and that of the policy's own scores."""
     return min(own, reference) - _PENALTY * max(abs(own), abs(reference), 1.0)
-
-
-def waiting(step: Step) -> float:
-    """Minus the time that pods waited, shared out over all pods of the run.
-
-    Over an episode it adds up to minus the mean time in seconds that a pod waited for its node.
-    """
-    return -step.waited_s / step.pods
 
 
 def reward_of(given: str | Callable[[Step], float]) -> Reward:

@@ -37,12 +37,12 @@ def axis_filter(axes: Mapping[str, Collection[str]], only: Iterable[str]) -> Cal
     return lambda cell: all(cell[name] in values for name, values in wanted.items() if name in cell)
 
 
-def axis_values(only: Iterable[str]) -> Iterator[tuple[str, str]]:
+def axis_values(only: Iterable[str], where: str = "--only") -> Iterator[tuple[str, str]]:
     """(axis, value) of every ``axis=value``. InputError for anything else."""
     for text in only:
         name, equals, value = text.partition("=")
         if not equals:
-            raise InputError(f"{text!r} is not of the form axis=value", where="--only")
+            raise InputError(f"{text!r} is not of the form axis=value", where=where)
         yield name, value
 
 

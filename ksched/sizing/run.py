@@ -14,7 +14,7 @@ from ksched.errors import InputError
 from ksched.evaluation.run import check_jobs, checked_metrics, inline_experiment
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.expand import merge
-from ksched.experiments.file import SEED, Experiment, is_trace_name, load_experiment, plain_keys, rewritten
+from ksched.experiments.file import SEED, Experiment, load_experiment, plain_keys, rewritten
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs, scratch_folder
 from ksched.experiments.plan import make_plan
@@ -149,9 +149,8 @@ class _Study:
         if progress:
             show_import_notes(plan)
         self.notes = [note for one in plan.imports.values() for note in one.notes]
-        trace, given = build_trace(spec.trace_source, spec.trace_edits, data), written["trace"]
-        given = {"name" if is_trace_name(given) else "path": given} if isinstance(given, str) else given
-        self._trace: dict[str, Any] = dict(given)
+        trace = build_trace(spec.trace_source, spec.trace_edits, data)
+        self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
         if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace)):
             self._trace["replicates"] = suggested

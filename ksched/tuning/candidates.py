@@ -18,7 +18,7 @@ def searched_policy(experiment: Experiment) -> str:
     assert experiment.tune is not None
     document, wanted = experiment.document, experiment.tune.arguments.keys()
     policies = experiment.axes["policy"]
-    using = {value.name: _placeholders(value.value) & wanted for value in policies.values}
+    using = {one.name: [name for name in wanted if f"${{{name}}}" in str(one.value)] for one in policies.values}
     found = [name for name, names in using.items() if names]
     if not found:
         raise InputError(
@@ -48,14 +48,6 @@ def searched_policy(experiment: Experiment) -> str:
     return found[0]
 
 
-def _placeholders(data: Any) -> set[str]:
-    if isinstance(data, dict):
-        return {name for item in data.items() for part in item for name in _placeholders(part)}
-    if isinstance(data, list):
-        return {name for item in data for name in _placeholders(item)}
-    return set(PLACEHOLDER.findall(data)) if isinstance(data, str) else set()
-
-
 def filled(data: Any, values: Values) -> Any:
     """Substitute ``values`` in ``data``; a placeholder on its own keeps the value's type."""
     if isinstance(data, dict):
@@ -70,32 +62,28 @@ def filled(data: Any, values: Values) -> Any:
     return PLACEHOLDER.sub(lambda match: str(values.get(match[1], match[0])), data)
 
 
-def with_candidates(experiment: Experiment, policy: str, candidates: Mapping[str, Values]) -> Experiment:
-    """Replace ``policy`` with named candidates, each with its own values."""
-    data = _plain(experiment)
+def with_candidates(
+    experiment: Experiment, policy: str, candidates: Mapping[str, Values], *, training: bool = False
+) -> Experiment:
+    """Replace ``policy`` with named candidates, each with its own values.
+
+    The ``training`` experiment has the seeds and traces of ``train``, and of the other policies only the baseline.
+    """
+    assert experiment.tune is not None
     policies: dict[str, Any] = {}
     for value in experiment.axes["policy"].values:
         if value.name == policy:
             policies |= {name: filled(value.value, values) for name, values in candidates.items()}
-        else:
+        elif not training or value.name == experiment.baseline["policy"]:
             policies[value.name] = value.value
-    data["axes"] = {**data.get("axes", {}), "policy": policies}
-    assert experiment.tune is not None
+    train = experiment.tune.train if training else {}
+    # What is an axis of the search may have been a single value.
+    data = {key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy", *train)}
+    axes = {**data.get("axes", {}), "policy": policies, **train}
+    data["axes"] = {"policy": policies} | axes if training else axes
     # The report answers whether the search reached its goal, unless the file asks for something else.
     data.setdefault("primary", [*experiment.tune.goal, "scheduled_pods"])
-    return _made(experiment, data)
-
-
-def for_search(experiment: Experiment, policy: str, candidates: Mapping[str, Values]) -> Experiment:
-    """Build the training experiment, with only the candidates and the baseline."""
-    assert experiment.tune is not None
-    made = with_candidates(experiment, policy, candidates)
-    data, kept = _plain(made), {experiment.baseline["policy"], *candidates}
-    axes = {name: value for name, value in data["axes"].items() if name != "policy"} | experiment.tune.train
-    policies = {name: fragment for name, fragment in data["axes"]["policy"].items() if name in kept}
-    # What is an axis of the search may have been a single value.
-    data = {key: value for key, value in data.items() if key not in experiment.tune.train}
-    return _made(experiment, {**data, "axes": {"policy": policies, **axes}})
+    return rewritten(experiment, data, "with values for its arguments")
 
 
 def check_train(experiment: Experiment) -> None:
@@ -113,12 +101,3 @@ def check_train(experiment: Experiment) -> None:
                 "'train' can vary seeds or traces, but not policies",
                 where=experiment.document.where(("tune", "train", name)),
             )
-
-
-def _plain(experiment: Experiment) -> dict[str, Any]:
-    """Return the file's data without tuning settings."""
-    return {key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy")}
-
-
-def _made(experiment: Experiment, data: dict[str, Any]) -> Experiment:
-    return rewritten(experiment, data, "with values for its arguments")

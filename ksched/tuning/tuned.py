@@ -25,7 +25,7 @@ from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.simulation import simulate
-from ksched.tuning.candidates import check_train, for_search, searched_policy, with_candidates
+from ksched.tuning.candidates import check_train, searched_policy, with_candidates
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -174,7 +174,7 @@ class _Tuning:
             }
             evaluation_plan = make_plan(replace(self.experiment, axes=axes), data=self.data)
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
-        training = make_plan(for_search(self.experiment, self.policy, {"first": first}), data=self.data)
+        training = self._training_plan({"first": first})
         where = self.experiment.document.where(("tune", "train"))
         if _samples(training) & _samples(evaluation_plan):
             raise InputError(
@@ -201,7 +201,7 @@ class _Tuning:
         search = Search(self.keys, metrics, self.number)
         with make_executor(self.executor, self.jobs) as executor:
             for _ in search.run(lambda asked: self._evaluate(asked, executor)):
-                leading = min(search.best(), key=lambda trial: trial.number, default=None)
+                leading = next(iter(search.best()), None)
                 goal, baseline = _goal_name(self.goals[0]), self.experiment.baseline["policy"]
                 progress(Progress(len(search.trials), self.number, leading, goal, baseline))
         table = self._finish(search.trials)
@@ -233,12 +233,15 @@ class _Tuning:
 
     # -- trials ---------------------------------------------------------------------------------------------
 
+    def _training_plan(self, candidates: Mapping[str, dict[str, Any]], *, many: bool = False) -> Plan:
+        training = with_candidates(self.experiment, self.policy, candidates, training=True)
+        return make_plan(training, data=self.data, many=many)
+
     def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:
         """Run the trials that are not finished, and compare each with the baseline."""
         from ksched.tuning.search import Trial
 
-        candidates = {_name(number): values for number, values in asked}
-        plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data)
+        plan = self._training_plan({_name(number): values for number, values in asked})
         store = create_store(plan, self.directory)
         run_all(plan.selected, store, limited(simulate, self.time_limit_s), executor, is_open=True)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
@@ -259,8 +262,7 @@ class _Tuning:
         """Leave the search as a result directory of all its trials, and their table in it."""
         import pandas as pd
 
-        candidates = {_name(trial.number): trial.values for trial in trials}
-        plan = make_plan(for_search(self.experiment, self.policy, candidates), data=self.data, many=True)
+        plan = self._training_plan({_name(trial.number): trial.values for trial in trials}, many=True)
         store = create_store(plan, self.directory)
         update_dataset(store)
         goals = [_goal_name(goal) for goal in self.goals]
