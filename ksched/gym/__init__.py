@@ -18,8 +18,8 @@ except ImportError as error:
     raise InputError("gymnasium is not installed", where="ksched.gym", hint="pip install 'ksched[rl]'") from error
 
 from ksched.framework.job_choice import JobChooser
+from ksched.gym.base import CALLER
 from ksched.gym.environment import ID, SchedulingEnv
-from ksched.gym.episodes import CALLER
 from ksched.gym.jobs import JOB_ID, JobSchedulingEnv
 from ksched.gym.rewards import Step
 

@@ -14,8 +14,7 @@ from ksched.framework import Outcome, Status
 from ksched.framework.decisions import Ranking
 from ksched.framework.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
-from ksched.gym.base import EpisodeEnv, PausedRun, State
-from ksched.gym.episodes import CALLER, Episodes
+from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeView

@@ -13,8 +13,7 @@ from ksched.errors import InputError
 from ksched.framework import JobTable
 from ksched.framework.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
 from ksched.framework.protocols import job_stage
-from ksched.gym.base import EpisodeEnv, PausedRun, State
-from ksched.gym.episodes import CALLER, Episodes
+from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation

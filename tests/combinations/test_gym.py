@@ -11,7 +11,7 @@ pytest.importorskip("gymnasium", reason="needs the extra rl")
 import ksched.gym
 from ksched.errors import InputError
 from ksched.framework.job_choice import JobChooser
-from ksched.gym.episodes import Episodes
+from ksched.gym.base import Episodes
 from ksched.runs.simulation import simulate
 
 from .features import draw_features, draw_scenario

@@ -126,9 +126,9 @@ def _gpu_models(nodes: pa.Table) -> list[str]:
 def _listed(name: str, data: Path | None) -> tuple[pa.Table, tuple[str, ...]]:
     """Return the nodes of a file or a trace, and the notes on how the file was read."""
     if Path(name).is_file():
-        from ksched.traces.jobs.clock import Clock
+        from ksched.traces.jobs.cells import Clock
+        from ksched.traces.jobs.from_jobs import node_notes
         from ksched.traces.jobs.node_list import node_table, read_nodes
-        from ksched.traces.jobs.notes import node_notes
 
         table, taken = read_nodes(name, {}, {})
         return conform(node_table(table.rows, taken, Clock(), 0), NODES, name), tuple(node_notes(table, taken))

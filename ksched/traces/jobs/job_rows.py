@@ -16,8 +16,7 @@ from ksched.common import limits, nouns
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
-from ksched.traces.jobs.cells import amounts, duration_readings, per_unit
-from ksched.traces.jobs.clock import UNIX_S, Clock
+from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
 from ksched.traces.jobs.usual_columns import STATES, UNITS, YES, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import EndState, Quality

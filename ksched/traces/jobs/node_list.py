@@ -20,8 +20,7 @@ from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import masked, table_of
-from ksched.traces.jobs.cells import amounts, extended, per_unit
-from ksched.traces.jobs.clock import Clock
+from ksched.traces.jobs.cells import Clock, amounts, extended, per_unit
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
