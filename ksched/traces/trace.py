@@ -163,6 +163,19 @@ def valid(table: pa.Table, name: str) -> np.ndarray[Any, Any]:
     return np.asarray(table.column(name).is_valid().to_numpy())
 
 
+def with_column(table: pa.Table, name: str, values: Any) -> pa.Table:
+    """Replace one column of the table."""
+    field = table.schema.field(name)
+    array = values.cast(field.type) if isinstance(values, pa.Array) else pa.array(values, field.type)
+    return table.set_column(table.schema.get_field_index(name), field, array)
+
+
+def logical_pods(row: Array, pods: pa.Table, workloads: int) -> Array:
+    """Count each workload's logical pods among ``pods``, ignoring retries."""
+    pairs = np.unique(np.stack([row, column(pods, "index")]), axis=1)
+    return np.bincount(pairs[0], minlength=workloads)
+
+
 def workload_rows(trace: Trace | Mapping[str, pa.Table]) -> Array:
     """Return each pod's row in ``workloads``, for a trace or its tables."""
     pods, workloads = (trace.pods, trace.workloads) if isinstance(trace, Trace) else (trace["pods"], trace["workloads"])

@@ -11,9 +11,8 @@ from scipy.sparse.csgraph import breadth_first_order, connected_components
 
 from ksched.common import nouns
 from ksched.traces.check.finding import Finding
-from ksched.traces.edit.tables import logical_pods
 from ksched.traces.remarks import left_out
-from ksched.traces.trace import Trace, column, workload_rows
+from ksched.traces.trace import Trace, column, logical_pods, workload_rows
 
 MOST_NAMED = 8
 

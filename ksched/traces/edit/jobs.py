@@ -11,13 +11,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.accounting.arrays import encoded
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
-from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved, with_column
+from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
-from ksched.traces.trace import Array, Trace, column, valid, workload_rows
+from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
 
 MOST_NAMED = 10
 
@@ -113,7 +112,8 @@ def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
     if by == "user":
         if workloads.column("user").null_count == workloads.num_rows:
             raise InputError("the trace has no users", hint="sample by job")
-        group = encoded(workloads["user"])[0]
+        users = workloads.column("user").combine_chunks().cast(pa.utf8())
+        group: Array = np.asarray(users.dictionary_encode("encode").indices)
     else:
         group = _together(workloads)
     groups = int(group.max()) + 1

@@ -14,12 +14,12 @@ from ksched.common import limits
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import texts_of
-from ksched.traces.edit.tables import Change, Tables, keep_nodes, with_column
+from ksched.traces.edit.tables import Change, Tables, keep_nodes
 from ksched.traces.nodes import INDIVIDUAL, partition_label
 from ksched.traces.remarks import KINDS_REMOVED
 from ksched.traces.schema import NODES
 from ksched.traces.sources import load_trace
-from ksched.traces.trace import Array, column
+from ksched.traces.trace import Array, column, with_column
 from ksched.traces.validate import conform
 
 ALL_NODES = "all"

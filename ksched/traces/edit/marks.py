@@ -14,10 +14,10 @@ from ksched.common.options import Options
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
 from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
 from ksched.traces.edit.machines import ALL_NODES, free_name, nodes_of_kind
-from ksched.traces.edit.tables import Change, Tables, with_column
+from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
-from ksched.traces.trace import Array, column, workload_rows
+from ksched.traces.trace import Array, column, with_column, workload_rows
 
 _OPERATORS = {
     "In": ConstraintOp.IN,

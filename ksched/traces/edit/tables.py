@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.schema import Manifest, Quality
-from ksched.traces.trace import Array, column, valid, workload_rows
+from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
 
 Tables: TypeAlias = dict[str, pa.Table]
 
@@ -29,13 +29,6 @@ class Change(NamedTuple):
 
 POD_TIMES = ("t_submit", "t_eligible", "t_sched", "t_start", "t_end")
 WORKLOAD_TIMES = ("t_submit", "t_end", "deadline")
-
-
-def with_column(table: pa.Table, name: str, values: Any) -> pa.Table:
-    """Replace one column of the table."""
-    field = table.schema.field(name)
-    array = values.cast(field.type) if isinstance(values, pa.Array) else pa.array(values, field.type)
-    return table.set_column(table.schema.get_field_index(name), field, array)
 
 
 def moved(table: pa.Table, names: tuple[str, ...], by: Array | int) -> pa.Table:
@@ -66,12 +59,6 @@ def keep_pods(tables: Tables, keep: Array) -> Tables:
         left = [[i for i in deps or () if i in known] or None for deps in workloads.column("deps").to_pylist()]
         workloads = with_column(workloads, "deps", left)
     return _keep_records({**tables, "pods": pods, "workloads": workloads}, "pod")
-
-
-def logical_pods(row: Array, pods: pa.Table, workloads: int) -> Array:
-    """Count each workload's logical pods among ``pods``, ignoring retries."""
-    pairs = np.unique(np.stack([row, column(pods, "index")]), axis=1)
-    return np.bincount(pairs[0], minlength=workloads)
 
 
 def keep_nodes(tables: Tables, nodes: pa.Table) -> Tables:

@@ -28,11 +28,10 @@ from ksched.objects.kueue_labels import (
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, amount, pod_requests
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.build import table_of
-from ksched.traces.edit.tables import with_column
 from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.placement import required_affinity, valid_node_name
 from ksched.traces.schema import EXTENDED, NODE_EVENTS, POD_FIELD_WARNING, TEMPLATES, NodeEventKind
-from ksched.traces.trace import Trace
+from ksched.traces.trace import Trace, with_column
 
 PODS = "pods"
 UNSCHEDULABLE = {"key": "node.kubernetes.io/unschedulable", "value": None, "effect": "NoSchedule"}

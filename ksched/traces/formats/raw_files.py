@@ -13,12 +13,11 @@ import pandas as pd
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.traces.edit.tables import with_column
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.rows import Rows
 from ksched.traces.schema import Quality, SourceFile
-from ksched.traces.trace import Array, Trace, column
+from ksched.traces.trace import Array, Trace, column, with_column
 
 Variants = Callable[[Path], Mapping[str, Path]]
 MOST_PODS = 10_000_000
