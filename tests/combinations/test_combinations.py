@@ -40,6 +40,10 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a member that is being bound restarts with its gang": (
+        16387,
+        "replicas gangs services priorities node_churn completed_jobs alpha_evolve apiserver_latency traffic",
+    ),
     "a batch plan is carried out although cycles take time": (14884, "services batches scheduler_latency"),
     "jobs are not moved in every round for one that a filter refuses": (
         14094,

@@ -77,6 +77,8 @@ class Attempt:
     interruption: Interruption | None = None
     is_suspended: bool = False
     """Whether a job policy stops it in order to resume it later."""
+    missed_restart: bool = False
+    """Whether its gang restarted while it had no node. Its binding may have been under way."""
 
 
 @dataclass(slots=True, eq=False)

@@ -51,6 +51,7 @@ class Recovery:
         self._terminating: dict[str, tuple[Replica, int]] = {}
         """Bare pods to resubmit once their name is free, by uid, with the delay."""
         ledger.on_interrupted.append(self._interrupted)
+        ledger.on_bound.append(self._bound)
         cluster.kubelets.on_machine.append(self._machine_changed)
         cluster.pod_observers.changed.append(self._pod_changed)
         cluster.pod_observers.deleted.append(self._pod_deleted)
@@ -66,10 +67,8 @@ class Recovery:
         gang = replica.gang
         if gang is None or not self._keeps_gangs or cause is interruptions.GANG_RESTART:
             return
-        if (attempt.node or replica.lost_to is not None) and gang not in self._due_gangs:
-            self._due_gangs.add(gang)
-            # After the evictions of this instant: a gang that is preempted as a whole has no survivors.
-            self._kernel.call_later(0, self._restart_gang, gang, priority=END)
+        if attempt.node or replica.lost_to is not None:
+            self._check_soon(gang)
 
     # -- bare pods ------------------------------------------------------------------------------------------
 
@@ -108,6 +107,18 @@ class Recovery:
 
     # -- gangs ----------------------------------------------------------------------------------------------
 
+    def _bound(self, attempt: Attempt) -> None:
+        """Stop a member whose binding arrives after its gang has restarted, unless the others are back."""
+        gang = attempt.replica.gang if attempt.missed_restart and attempt.replica is not None else None
+        if gang is not None and sum(replica.active is not None for replica in gang.members.values()) < gang.quorum:
+            self._check_soon(gang)
+
+    def _check_soon(self, gang: Gang) -> None:
+        if gang not in self._due_gangs:
+            self._due_gangs.add(gang)
+            # After the evictions of this instant: a gang that is preempted as a whole has no survivors.
+            self._kernel.call_later(0, self._restart_gang, gang, priority=END)
+
     def _restart_gang(self, gang: Gang) -> None:
         """Stop the survivors of a gang that is below its quorum; for good, if it cannot reach it again."""
         self._due_gangs.discard(gang)
@@ -116,6 +127,8 @@ class Recovery:
         survivors = [attempt for attempt in active if attempt.node]
         if len(survivors) >= gang.quorum:
             return
+        for attempt in active:
+            attempt.missed_restart = not attempt.node
         if gang.lost_to is not None and len(members) < gang.quorum:
             survivors = active
             for replica in members:
