@@ -122,7 +122,16 @@ def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str
     if causes := [pod for pod in pods if pod in fatal] or (fatal if gang_is_lost else []):
         state = "failed" if causes[-1]["outcome"] == "failed" else "killed"
         return state, min(end_of((pods or causes)[-1]), deleted, run.end_us)
+    if _lost_with_completed_victim(run, job, pods[-1]):
+        return "killed", end_of(pods[-1])
     return ("deleted", deleted) if deleted <= run.end_us else ("still_running", None)
+
+
+def _lost_with_completed_victim(run: Observed, job: Job, pod: dict) -> bool:
+    """With latencies, a member can complete while it is being preempted, after its gang has been given up."""
+    ends = [other["t_finished_us"] for other in run.pods(job) if other["t_finished_us"] is not None]
+    is_fatal = pod["reason"] == "GangRestart" and _is_fatal(run.scenario, pod | {"outcome": "preempted"})
+    return is_fatal and any(abs(end - end_of(pod)) < run.scenario.lag * US for end in ends)
 
 
 def _is_suspended(run: Observed, job: Job, pod: dict) -> bool:
