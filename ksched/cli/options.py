@@ -42,6 +42,6 @@ DataFolder = Annotated[
 # Of the commands for traces.
 TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
 RawData = Annotated[
-    Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces [env KSCHED_DATA].")
+    Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces; default: $KSCHED_DATA.")
 ]
 Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]

@@ -382,7 +382,7 @@ def convert(
     output: Output,
     data: Annotated[
         Path | None,
-        typer.Option("--data", metavar="DIR", help="Folder with the raw files, or one file [env KSCHED_DATA]."),
+        typer.Option("--data", metavar="DIR", help="Folder with the raw files, or one file; default: $KSCHED_DATA."),
     ] = None,
     pod_list: Annotated[
         str | None, typer.Option("--list", help="The trace to select if there are several; for openb, the pod list.")

@@ -318,7 +318,7 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
         wording = f"No overall winner in {name}, because the policies did unequal work."
     elif not most and len(subset) and subset["p_holm"][subset["verdict"] != "equal"].isna().all():
         untested = [s for p in comparison.policies[1 : MOST_NAMED + 1] if (s := _across_text(comparison, p, column))]
-        wording = f"No difference from {comparison.baseline} was tested. {' '.join(untested)}"
+        wording = f"The differences from {comparison.baseline} were not tested. {' '.join(untested)}"
     elif not most:
         scope = "any workload with a CI" if (subset["verdict"] == "untested").any() else "any workload"
         wording = f"No policy is significantly better than {comparison.baseline} in {name} on {scope}."

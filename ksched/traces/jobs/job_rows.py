@@ -25,6 +25,7 @@ REQUESTS = ("cpu", "memory", "disk", "gpu")
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 _NODE_MILLICORES = 8000
 """A multi-node job may ask for one core and all the memory of each node, which has at least this much CPU."""
+_DROP_HINT = "correct it, or leave out such rows with --drop-faulty or from_jobs(..., drop_faulty=True)"
 
 
 class _Dropped(Exception):
@@ -46,7 +47,8 @@ def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: 
             return JobRows(rows, dict(taken), clock, **how)
         except _Dropped as dropped:
             if dropped.error is not None and (not drop_faulty or dropped.rows.all()):
-                raise dropped.error from None
+                hint = dropped.error.hint or (None if dropped.rows.all() else _DROP_HINT)
+                raise InputError(dropped.error.message, where=dropped.error.where, hint=hint) from None
             rows = rows.without(dropped.rows, dropped.reason)
 
 

@@ -90,6 +90,11 @@ def test_what_cannot_be_is_refused_with_its_line(fault: str, tmp_path: Path) -> 
     assert message in str(error.value)
 
 
+def test_the_error_for_one_invalid_row_names_the_option_that_drops_it(tmp_path: Path) -> None:
+    with pytest.raises(InputError, match="--drop-faulty"):
+        read(tmp_path, "job,submit,run,cpu\na,0,-60,2\nb,0,60,2\n")
+
+
 @pytest.mark.parametrize(("gangs", "expected"), [(False, [2, 1]), (True, [2, 3])])
 def test_a_column_gives_the_quorum_of_a_gang(tmp_path: Path, gangs: bool, expected: list[int]) -> None:
     made = read(tmp_path, "job,submit,run,pods,gang_min,cpu\na,0,9,4,2,1\nb,1,9,3,,1\n", gangs=gangs)

@@ -220,3 +220,10 @@ def test_the_audit_finds_a_corrupted_table(two_in_turn, table, column, values, f
     corrupted = two_in_turn[table].drop_columns(column).append_column(column, pa.array(values))
     with pytest.raises(AccountingError, match=found):
         audit(two_in_turn | {table: corrupted}, submitted=2)
+
+
+@pytest.mark.slow
+def test_a_warning_of_missing_estimates_names_the_job_policy(tmp_path):
+    make_trace(tmp_path, [{}])
+    (warning,) = run_one(tmp_path, {}, policy={"plugins": ["ShortestJobFirst"]}).warnings
+    assert "no estimated run time" in warning and "(ShortestJobFirst." in warning
