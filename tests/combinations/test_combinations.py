@@ -40,6 +40,7 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a run without nodes waits for jobs that are held back": (18376, "completed_jobs carbon_delay cluster_autoscaler"),
     "a member that is being bound restarts with its gang": (
         16387,
         "replicas gangs services priorities node_churn completed_jobs alpha_evolve apiserver_latency traffic",

@@ -134,6 +134,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
         strategies = [strategy for _, strategy in self._strategies]
 
+        self._planners = [each.jobs.planner for each in cluster.schedulers if getattr(each, "jobs", None)]
+
         def required_labels(uid: str) -> Labels:
             jobs = getattr(cluster.scheduler, "jobs", None)
             return () if jobs is None else jobs.planner.capacity.required_labels.get(uid, ())
@@ -166,7 +168,10 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def busy_until(self, now: int, idle_since: int, waiting: Sequence[SpecInfo]) -> int:
         descheduler = self.components.descheduler
-        return max(now if self.components.may_help else 0, idle_since + descheduler.interval if descheduler else 0)
+        # A job that is held back causes a scale-up only once it is released.
+        releases = [planner.release_ns for planner in self._planners if self.components.scaler is not None]
+        descheduled = idle_since + descheduler.interval if descheduler else 0
+        return max(now if self.components.may_help else 0, descheduled, *releases)
 
     def scenario_warnings(self) -> Sequence[str]:
         from ksched.features.autoscaling.karpenter.karpenter import Karpenter

@@ -61,6 +61,8 @@ class Planner:
         self.leaving: dict[str, Leaving] = {}
         self.reasons: Interner[tuple[str, str]] = Interner()
         """The plugins and messages that jobs have been held with."""
+        self.release_ns = 0
+        """When the admission policies last asked for their next call, at which they may release jobs; 0 for never."""
         self.rounds: dict[Hashable, int] = {}
         self.warnings: dict[str, None] = {}
         self._framework = framework
@@ -92,6 +94,8 @@ class Planner:
             sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
             if sizes is not None:
                 _apply_sizes(plan, jobs, sizes)
+            if policy in self._admitting:
+                self.release_ns = plan.wake_ns or 0
         if plan.policy is self._topology is self.policies[-1]:
             plan.fill(plan.order)
         for key, values in plan.memories.items():
