@@ -122,7 +122,7 @@ def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str
     if causes := [pod for pod in pods if pod in fatal] or (fatal if gang_is_lost else []):
         state = "failed" if causes[-1]["outcome"] == "failed" else "killed"
         return state, min(end_of((pods or causes)[-1]), deleted, run.end_us)
-    if _lost_with_completed_victim(run, job, pods[-1]):
+    if pods and _lost_with_completed_victim(run, job, pods[-1]):
         return "killed", end_of(pods[-1])
     return ("deleted", deleted) if deleted <= run.end_us else ("still_running", None)
 
