@@ -140,7 +140,8 @@ def _is_suspended(run: Observed, job: Job, pod: dict) -> bool:
     return pod["outcome"] == "preempted" and any(
         event["action"] not in ("wait", "start")
         and (event["job"] == job.name if job.gang_min > 1 else event["pod"] == pod["pod"])
-        and pod["t_create_us"] <= event["t_us"] <= end_of(pod)
+        and max(pod["t_create_us"], (pod["t_scheduled_us"] or 0) - run.scenario.lag * US) <= event["t_us"]
+        and event["t_us"] <= end_of(pod)
         and (run.scenario.has("job_overheads") or event["plugin"] in resuming)
         for event in run.tables.get("job_events", ())
     )
