@@ -255,7 +255,8 @@ class NodeLifecycleController(Controller):
         if given_up is None or status == "Unknown" or self._kernel.now < given_up:
             return status
         lost = node.replaced(status=node.status.replaced(conditions=self._unknown_conditions(node)))
-        yield from if_found(self._client.update_status, lost)
+        if (yield from if_found(self._client.update_status, lost)) is None:
+            del self._known[node.name]  # the informer is stale, and the next check would be due at once
         return "Unknown"
 
     def _unknown_conditions(self, node: Node) -> tuple[Condition, ...]:
