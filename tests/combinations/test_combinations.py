@@ -40,6 +40,11 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a start waits for workers whose creation takes time": (
+        19776,
+        "replicas gangs partial_gangs taints priorities non_preempting_priorities marginal_gain batches "
+        "realistic_preset tight_rate_limit scaling karpenter node_loss",
+    ),
     "the node controller does not spin on a node that its cache still has": (19528, "apiserver_restart node_loss"),
     "a run without nodes waits for jobs that are held back": (18376, "completed_jobs carbon_delay cluster_autoscaler"),
     "a member that is being bound restarts with its gang": (

@@ -338,7 +338,12 @@ class JobLevel:
             if self.workers is not None and job.curve and (count := len(rows) - job.own - len(job.workers)) > 0:
                 self.workers.create(job, count)
             if reserves:
-                self._kernel.call_at(job.start.expires, self._expire, job, job.start, priority=PLAN_JOBS - 1)
+                self._reserve(job, job.start)
+
+    def _reserve(self, job: Job, start: Start) -> None:
+        """Keep other jobs off the capacity of a start, until it expires."""
+        job.start = start._replace(is_reserved=True)
+        self._kernel.call_at(start.expires, self._expire, job, job.start, priority=PLAN_JOBS - 1)
 
     def _keep_sizes(self) -> None:
         """Replace the finished pods of elastic jobs on their nodes, by own pods that have yet to run or by workers."""
@@ -391,6 +396,8 @@ class JobLevel:
                 if start.is_reserved or not self._in_batches:
                     break
             elif not start.is_reserved:
+                if not is_complete and job.curve and len(start.nodes) + len(job.nodes) > job.own:
+                    self._reserve(job, start)  # its workers are on their way
                 self._cancel_unreserved()
             elif self._kernel.now >= start.expires or (is_complete and not self.planner.leaving):
                 self._cancel_start(job)
