@@ -137,8 +137,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         self._planners = [each.jobs.planner for each in cluster.schedulers if getattr(each, "jobs", None)]
 
         def required_labels(uid: str) -> Labels:
-            jobs = getattr(cluster.scheduler, "jobs", None)
-            return () if jobs is None else jobs.planner.capacity.required_labels.get(uid, ())
+            return self._planners[0].capacity.required_labels.get(uid, ()) if self._planners else ()
 
         self.components = Autoscaling(
             cluster.api,
