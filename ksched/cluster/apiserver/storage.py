@@ -97,7 +97,7 @@ def storage_error(error: EtcdError | None) -> ApiError:
 
 
 class DryRun:
-    """Stands in for etcd: reads go through, conditional writes are only checked (registry/dryrun.go)."""
+    """Replaces etcd in a dry run: reads go through, conditional writes are only checked (dryrun.go)."""
 
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd

@@ -235,13 +235,13 @@ def _why_none_is_left(budget: PodDisruptionBudget) -> str:
     status, subject = budget.status, f"The disruption budget {budget.name}"
     healthy, desired = status.current_healthy or 0, status.desired_healthy or 0
     condition = condition_of(status.conditions, "DisruptionAllowed")
-    said = condition.message if condition is not None and condition.status == "False" else None
-    if condition is not None and said and condition.reason == "SyncFailed":
-        return f"{subject} does not allow evicting pods currently because it failed sync: {said}"
+    message = condition.message if condition is not None and condition.status == "False" else None
+    if condition is not None and message and condition.reason == "SyncFailed":
+        return f"{subject} does not allow evicting pods currently because it failed sync: {message}"
     if healthy <= desired:
         return f"{subject} needs {desired} healthy pods and has {healthy} currently"
-    if condition is not None and said:
-        return f"{subject} does not allow evicting pods currently ({condition.reason}): {said}"
+    if condition is not None and message:
+        return f"{subject} does not allow evicting pods currently ({condition.reason}): {message}"
     return f"{subject} does not allow evicting pods currently"
 
 

@@ -116,7 +116,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         20
     """
     tables, manifest = trace.tables(), trace.manifest
-    said: list[str] = []
+    applied: list[str] = []
 
     def apply(name: str, edit: Callable[..., Change], *arguments: object) -> None:
         nonlocal tables, manifest
@@ -130,7 +130,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         if manifest.epoch_unix_us is not None:
             manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
         manifest = manifest.model_copy(update={"notes": (*manifest.notes, *change.notes)})
-        said.append(f"{name}: {change.said}")
+        applied.append(f"{name}: {change.summary}")
 
     for source in edits.join:
         apply(f"join {Path(source).name}", joined, manifest, source, data)
@@ -151,10 +151,10 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"count of {kind} nodes {count}", resized, kind, count)
     for number, job_mark in enumerate(edits.mark_jobs):
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
-    if not said:
+    if not applied:
         return trace
     changed = {
-        "edits": (*manifest.edits, *said),
+        "edits": (*manifest.edits, *applied),
         "t_start_us": int(column(tables["pods"], "t_submit").min()),
         "t_end_us": last_time(tables["pods"]),
         "content_hash": None,

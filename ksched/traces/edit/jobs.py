@@ -158,8 +158,8 @@ def _together(workloads: pa.Table) -> Array:
 
 def _kept(tables: Tables, workloads: Array) -> Change:
     keep = workloads[workload_rows(tables)]
-    said = f"{int(workloads.sum()):,} of {len(workloads):,} jobs, {int(keep.sum()):,} pods"
-    return Change(keep_pods(tables, keep), said)
+    summary = f"{int(workloads.sum()):,} of {len(workloads):,} jobs, {int(keep.sum()):,} pods"
+    return Change(keep_pods(tables, keep), summary)
 
 
 OWN_NUMBERS = {

@@ -21,7 +21,7 @@ class Change(NamedTuple):
     """An edit's result, its description and the shift of the time origin (us)."""
 
     tables: Tables
-    said: str
+    summary: str
     zero: int = 0
     notes: tuple[str, ...] = ()
     """Additions to the manifest's notes."""
@@ -119,8 +119,8 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     pods = with_column(pods, "quality", clipped)
     result = keep_pods({**tables, "pods": moved(pods, POD_TIMES, -start_us)}, keep)
     result["workloads"] = _submitted_with_pods(result, moved(result["workloads"], WORKLOAD_TIMES, -start_us))
-    said = f"{int(keep.sum()):,} of {len(keep):,} pods, {int(running.sum()):,} of them running at its beginning"
-    return Change(_machines(result, start_us, end_us), said, start_us)
+    summary = f"{int(keep.sum()):,} of {len(keep):,} pods, {int(running.sum()):,} of them running at its beginning"
+    return Change(_machines(result, start_us, end_us), summary, start_us)
 
 
 def _submitted_with_pods(tables: Tables, workloads: pa.Table) -> pa.Table:

@@ -69,7 +69,7 @@ class RawNode:
         self._lead = self.raft.lead
         self._role = self.raft.role
         self._hard_state = self.raft.hard_state()
-        # Tells the member that it has done what the last Ready said.
+        # Notifies the member that the work of the last Ready is done.
         self._on_advance: Callable[[], None] | None = None
 
     def tick(self) -> None:
