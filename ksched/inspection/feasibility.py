@@ -28,7 +28,8 @@ def schedulable(specs: Sequence[PodSpec], nodes: Sequence[Node]) -> list[bool]:
 
 
 def _alone(spec: PodSpec) -> PodView:
-    """Build a pod without its pod affinity, which no empty cluster satisfies."""
+    """Build a pod without its pod affinity and volumes, which no empty cluster satisfies."""
+    spec = spec.replaced(volumes=())
     if spec.affinity is not None and spec.affinity.pod_affinity is not None:
         spec = spec.replaced(affinity=spec.affinity.replaced(pod_affinity=None))
     return PodView(Pod.model_validate({"metadata": {"name": "pod"}, "spec": spec}))

@@ -118,19 +118,21 @@ def check_replicas(objects: Iterable[KubeObject], place: str | None) -> None:
         limits.REPLICAS.check(pods or replicas or 0, f"{place}: {obj.KIND} {obj.name}")
 
 
-def parse(data: Mapping[str, Any], *, where: str | None = None) -> KubeObject:
+def parse(data: Mapping[str, Any], *, where: str | None = None, lenient: bool = False) -> KubeObject:
     """Parse a mapping, such as an item of ``kubectl get -o json``, into the model of its ``kind``.
 
-    Raises InputError with ``where`` and the dotted path. Unknown fields cause an :class:`UnknownFieldWarning`.
+    Raises InputError with ``where`` and the dotted path. Unknown fields cause an :class:`UnknownFieldWarning`,
+    unless ``lenient``.
     """
     document = Document(data, where)
     cls = _class_of(data, document, (), live=False)
     if cls is None:
         raise _unknown_kind(str(data["kind"]), document.place())
     obj = _parse(cls, data, document, ())
-    pending_warnings = _PendingWarnings()
-    pending_warnings.collect(obj, document, (), UnknownFieldWarning)
-    pending_warnings.warn()
+    if not lenient:
+        pending_warnings = _PendingWarnings()
+        pending_warnings.collect(obj, document, (), UnknownFieldWarning)
+        pending_warnings.warn()
     return obj
 
 

@@ -28,13 +28,16 @@ from ksched.runs.node_changes import NodeChanges
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
 from ksched.runs.source import Source
-from ksched.sim.kernel import SECOND
+from ksched.sim.kernel import HOUR, SECOND
+from ksched.traces.kubernetes.recorded import daemon_pods, is_cluster
 from ksched.traces.replay import Arrival
 
 GAP = SECOND
 """Time per pod between a decision and the next arrival in mode inflate. It allows for binding, for the deletion of a
 failed pod and for history compaction.
 """
+_RETRY_CHECK, _RETRY_LIMIT = SECOND, HOUR
+"""How often a snapshot's replay looks for pods that may yet be placed, and when it ends at the latest."""
 SAMPLES = 400
 """Approximate number of samples per run, regardless of its length."""
 
@@ -59,6 +62,8 @@ class Driver:
         self.options = options
         self.progress = progress
         self.node_changes = source.node_changes
+        self._source = source
+        self._unfit_daemon: str | None = None
         self.client = cluster.workload_client(client)
         self.end_ns = 0
         self.arrived_replicas: int | None = None
@@ -100,7 +105,7 @@ class Driver:
 
     def warnings(self) -> tuple[str, ...]:
         """Return warnings about results that may mislead."""
-        return ()
+        return () if self._unfit_daemon is None else (f"{self._unfit_daemon}, and is left out there",)
 
     def accounts(self, pods: pa.Table) -> dict[str, pa.Table]:
         """Build the tables ``pods``, ``replicas`` and ``jobs`` from the recorded pods."""
@@ -109,6 +114,14 @@ class Driver:
     def _submit(self, arrival: Arrival, then: Then | None = None) -> None:
         self.client.submit(arrival, then or _must_succeed)
         self._count_submission()
+
+    def _bind_daemon_pods(self) -> None:
+        """Put the pods of DaemonSets on their nodes, as they are there before any other pod arrives."""
+        for daemon, node, pod in daemon_pods(self._source.daemons, self._source.nodes()):
+            if pod is None:
+                self._unfit_daemon = f"DaemonSet {daemon.daemon_set.key} does not fit on nodes such as {node.name}"
+            else:
+                self.client.submit(Arrival(0, (pod,), (None,), None, daemon.workload), _must_succeed)
 
     def _count_submission(self) -> None:
         self._submitted += 1
@@ -144,6 +157,7 @@ class Timestamp(Driver):
             self._arrivals = chain.from_iterable(self._rows.prepare(self._arrivals))
         if self.node_changes:
             NodeChanges(cluster, ledger, self.node_changes)
+        self._schedule_daemon_sets()
         if self.replay.awaited:
             ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
@@ -155,6 +169,15 @@ class Timestamp(Driver):
         self._wait_for_next()
         if self.recorder.takes_samples:
             self._sample()
+
+    def _schedule_daemon_sets(self) -> None:
+        """Create and delete DaemonSets at their times. Those that exist from the start are stored already."""
+        for daemon_set, _, _, begin_ns, end_ns in self._source.daemons:
+            if begin_ns:
+                self.kernel.call_at(max(begin_ns, self.kernel.now), self.client.create, daemon_set, priority=SUBMIT)
+            if end_ns is not None:
+                due = max(end_ns, begin_ns + 1, self.kernel.now)
+                self.kernel.call_at(due, self.client.delete_objects, [daemon_set], priority=END)
 
     def _wait_for_next(self) -> None:
         arrival = next(self._arrivals, None)
@@ -247,6 +270,7 @@ class Inflate(Driver):
         self.recorder.arrives_when_tried = True
         for scheduler in self.cluster.schedulers:
             scheduler.on_decision.append(self._decided)
+        self._bind_daemon_pods()
         self._next()
 
     def _next(self) -> None:
@@ -287,7 +311,10 @@ class Inflate(Driver):
 
 
 class Snapshot(Driver):
-    """Submits everything at time 0; over when every pod was tried once."""
+    """Submits everything at time 0; over when every pod was tried once.
+
+    The pods of a Kubernetes cluster may depend on later ones, so they are retried for as long as that can help.
+    """
 
     def begin(self) -> None:
         self._every = max(1, len(self.replay) // SAMPLES)
@@ -295,11 +322,20 @@ class Snapshot(Driver):
         self.recorder.arrives_when_tried = True
         for scheduler in self.cluster.schedulers:
             scheduler.on_decision.append(self._decided)
+        self._retries = is_cluster(self.cluster.setup.trace())
         self.recorder.sample()
+        self._bind_daemon_pods()
         for arrival in self._arrivals:
             self._submit(arrival)
         if not self._untried:
+            self.kernel.call_later(0, self._conclude, priority=OBSERVE)
+
+    def _conclude(self) -> None:
+        due = self.cluster.scheduler.next_change() if self._retries else None
+        if due is None or self.kernel.now >= _RETRY_LIMIT:
             self._stop()
+        else:
+            self.kernel.call_at(max(due, self.kernel.now) + _RETRY_CHECK, self._conclude, priority=OBSERVE)
 
     def _decided(self, decision: Decision) -> None:
         if decision.attempt == 1:
@@ -307,7 +343,7 @@ class Snapshot(Driver):
             if self._untried % self._every == 0:
                 self.kernel.call_later(0, self._settle, priority=SUBMIT)
             if not self._untried:
-                self.kernel.call_later(0, self._stop, priority=OBSERVE)
+                self.kernel.call_later(0, self._conclude, priority=OBSERVE)
 
     def _settle(self) -> None:
         """Take a sample once the pods that were decided are bound."""

@@ -9,9 +9,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from ksched.objects import KubeObject, Node
+from ksched.objects import KubeObject, Namespace, Node
 from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.feature import Setup
 from ksched.runs.recording.samples import Shape
 from ksched.runs.replay_options import claims_gpus, depends_on_seed, make_replay
@@ -19,7 +20,8 @@ from ksched.runs.run_spec import RunSpec, TraceWindow
 from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
-from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes
+from ksched.traces.kubernetes.recorded import Daemon, daemons, idle_owner, recorded_objects
+from ksched.traces.nodes import NodeChange, cluster_nodes, csi_nodes, node_changes
 from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.specs import priority_classes, shapes_of
@@ -27,11 +29,12 @@ from ksched.traces.trace import forget_traces, per_trace
 
 
 class Source(NamedTuple):
-    """The initial ``objects`` of a cluster and, for a trace, its arrivals and the later changes to its nodes."""
+    """The initial ``objects`` of a cluster and, for a trace, its arrivals, node changes and DaemonSets."""
 
     objects: tuple[KubeObject, ...]
     replay: Replay | None = None
     node_changes: tuple[NodeChange, ...] = ()
+    daemons: tuple[Daemon, ...] = ()
 
     def nodes(self) -> list[Node]:
         """List the initial nodes."""
@@ -97,16 +100,25 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
     nodes = cluster_nodes(trace, max_pods=named["max_pods"], ranks=replay.node_ranks)
     at_start: Sequence[KubeObject] = nodes
     changes = node_changes(trace, max_pods=named["max_pods"]) if replay.mode == "timestamp" else []
+    objects, daemon_sets = recorded_objects(trace), daemons(trace, claims=claims_gpus(named))
     if claims_gpus(named):
         templates = shapes_of(trace).gpu_templates()
-        at_start = claimable(nodes, templates)
+        namespaces = sorted({obj.name for obj in objects if isinstance(obj, Namespace)} - {DEFAULT_NAMESPACE})
+        copies = [one.replaced(metadata=one.metadata.replaced(namespace=n)) for n in namespaces for one in templates]
+        at_start = claimable(nodes, [*templates, *copies])
         changes = [
-            change._replace(objects=claimable_node(node, templates))
+            change._replace(objects=(*claimable_node(node, templates), *change.objects[1:]))
             for change in changes
             for node in change.objects
             if isinstance(node, Node)
         ]
-    return Source((*priority_classes(trace), *at_start), replay, tuple(changes))
+    if replay.mode == "timestamp":
+        owners: list[KubeObject] = [one.daemon_set for one in daemon_sets if not one.begin_ns]
+    else:
+        owners = list(map(idle_owner, daemon_sets))
+    volumes = csi_nodes(trace) if replay.node_ranks is None else ()
+    initial = (*priority_classes(trace), *objects, *at_start, *volumes, *owners)
+    return Source(initial, replay, tuple(changes), tuple(daemon_sets))
 
 
 @per_trace

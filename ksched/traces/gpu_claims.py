@@ -14,7 +14,7 @@ from zlib import crc32
 
 from ksched.objects import KubeObject, Node, NodeDevices
 from ksched.objects.apis.devices import DeviceClass, ResourceClaimTemplate, ResourceSlice
-from ksched.objects.gpu import CLAIMABLE_GPUS_LABEL, CLAIMED_GPU_MILLI, GPU_MILLI, MILLI_PER_GPU, node_devices
+from ksched.objects.gpu import CLAIMABLE_GPUS_LABEL, CLAIMED_GPU_MILLI, GPU_RESOURCES, MILLI_PER_GPU, node_devices
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
 DRIVER = "gpu.ksched.dev"
@@ -63,7 +63,7 @@ def claimable_node(node: Node, templates: Sequence[ResourceClaimTemplate]) -> tu
 
 
 def _without_resource(node: Node, gpus: NodeDevices) -> Node:
-    left = {name: value for name, value in node.status.allocatable.items() if name != GPU_MILLI}
+    left = {name: value for name, value in node.status.allocatable.items() if name not in GPU_RESOURCES}
     metadata = node.metadata.replaced(labels=node.metadata.labels | {CLAIMABLE_GPUS_LABEL: str(gpus.count)})
     return node.replaced(metadata=metadata, status=node.status.replaced(allocatable=left, capacity=left))
 

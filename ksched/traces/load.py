@@ -1,6 +1,6 @@
 """Compute the offered load: the resources held if every pod started on submission.
 
-A pod holds its request for its run time or, if that is unknown, until its t_end.
+A pod holds its request for its run time or, if that is unknown, until its t_end or else the end of the trace.
 """
 
 from __future__ import annotations
@@ -9,7 +9,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from ksched.traces.nodes import there_at_start
+from ksched.traces.kubernetes.recorded import pods_per_row
+from ksched.traces.nodes import cluster_nodes, there_at_start
+from ksched.traces.times import daemon_rows, open_ended
 from ksched.traces.trace import Array, Trace, column, valid
 
 RESOURCES = ("cpu", "memory", "gpu")
@@ -86,7 +88,8 @@ def requests(trace: Trace) -> dict[str, Array]:
 def missing_requests(trace: Trace) -> dict[str, tuple[int, str]]:
     """Find pods without cpu or memory, as column -> (count, message). Skip a resource that the nodes lack too."""
     pods = trace.pods
-    missing = {name: int((~valid(pods, name)).sum()) for name in ("cpu_milli", "memory_b")}
+    is_known = valid(pods, "containers")  # a Kubernetes pod may request nothing
+    missing = {name: int((~valid(pods, name) & ~is_known).sum()) for name in ("cpu_milli", "memory_b")}
     return {
         name: (count, f"{count:,} of {pods.num_rows:,} pods have no {name}: replayed as 0")
         for name, count in missing.items()
@@ -106,9 +109,11 @@ def lifetimes(trace: Trace) -> tuple[Array, Array, Array]:
 
 def offered_load(trace: Trace, among: Array | None = None) -> dict[str, Curve]:
     """Return the curves of :data:`RESOURCES` and of running ``pods``, optionally for a mask of rows."""
-    start, end, known = lifetimes(trace)
-    if among is not None:
-        known &= among
+    (start, end, known), (is_open, lasts) = lifetimes(trace), open_ended(trace)
+    end, known = np.where(is_open, start + lasts, end), (known | is_open) & (True if among is None else among)
     running = Intervals(start[known], end[known])
     amounts = {**requests(trace), "pods": np.ones(len(known), dtype=np.int64)}
+    if daemon_rows(trace).any():
+        counts = pods_per_row(trace, cluster_nodes(trace))
+        amounts = {name: values * counts for name, values in amounts.items()}
     return {name: running.held(values[known]) for name, values in amounts.items()}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,7 +12,8 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.objects import KubeObject, Node
-from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
+from ksched.objects.core.storage import CSINode
+from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.pod_metadata import label_text
@@ -21,12 +23,13 @@ from ksched.traces.trace import Array, Trace, column, per_trace, valid
 
 DEFAULT_MAX_PODS = 110
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
+CORDON_TAINT = "node.kubernetes.io/unschedulable"
 EVICTION_US = 300 * 1_000_000
 """The time for which pods tolerate an unready node (DefaultTolerationSeconds)."""
 INDIVIDUAL = ["node_id", "name", "t_add", "t_remove", "count"]
 """Columns of ``nodes`` that do not affect a node's kind."""
 _RECORDINGS = ("ksched.traces.formats.kubectl", "ksched.traces.formats.audit_log")
-"""The importers that read real Node objects."""
+"""The importers that read real Node objects, for traces without the column ``details``."""
 _AMOUNTS = ("cpu_milli", "memory_b", "gpu_count")
 
 Row = Mapping[str, Any]
@@ -58,6 +61,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
     names: list[str] = []
     nodes: list[Node] = []
     changing, recorded = _at_start(trace), _has_recorded_nodes(trace)
+    named_gpus = names_gpus(trace)
     rows = trace.nodes.select(["name", "count"]).to_pylist()
     for number, hardware in enumerate(trace.nodes.drop_columns(INDIVIDUAL).to_pylist()):
         machine = changing.get(number)
@@ -68,7 +72,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
         own, count = _names(rows[number]), rows[number]["count"]
         kind = kinds.get(key := repr(hardware))
         if kind is None:
-            kind = kinds[key] = Node.model_validate(_node(hardware, max_pods, recorded))
+            kind = kinds[key] = Node.model_validate(_node(hardware, max_pods, recorded, named_gpus))
         names += own
         nodes += [kind] * count
     if ranks is not None:
@@ -88,12 +92,14 @@ def there_at_start(trace: Trace) -> Array:
 def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[NodeChange]:
     """List the node changes after the first submission, in time order."""
     origin, recorded = first_submission(trace), _has_recorded_nodes(trace)
-    changes = []
+    changes, named_gpus = [], names_gpus(trace)
     for number, events in _histories(trace).items():
         names = _names(trace.nodes.slice(number, 1).to_pylist()[0])
         for t_us, action, machine in _life(_Machine(trace, number, events), events, origin):
-            node = Node.model_validate(_node(machine, max_pods, recorded))
-            changes += [NodeChange((t_us - origin) * 1000, action, (_named(node, name),)) for name in names]
+            node = Node.model_validate(_node(machine, max_pods, recorded, named_gpus))
+            for name in names:
+                beside = _csi_node(machine["details"], name) if action in ("join", "leave") else ()
+                changes.append(NodeChange((t_us - origin) * 1000, action, (_named(node, name), *beside)))
     return sorted(changes, key=lambda change: change.time_ns)
 
 
@@ -101,6 +107,26 @@ def later_nodes(trace: Trace) -> list[Node]:
     """List every node state that appears after the first submission."""
     changes = [change for change in node_changes(trace) if change.action in ("join", "change")]
     return [node for change in changes for node in change.objects if isinstance(node, Node)]
+
+
+def csi_nodes(trace: Trace) -> list[CSINode]:
+    """Build the CSINodes of the initial nodes, which limit the volumes that each can attach."""
+    rows = trace.nodes.select(["name", "count", "details"]).filter(
+        there_at_start(trace) & valid(trace.nodes, "details")
+    )
+    return [found for row in rows.to_pylist() for name in _names(row) for found in _csi_node(row["details"], name)]
+
+
+def _csi_node(details: str | None, name: str) -> tuple[CSINode, ...]:
+    drivers = [{**driver, "nodeID": name} for driver in json.loads(details or "{}").get("csiDrivers", ())]
+    return (CSINode.model_validate({"metadata": {"name": name}, "spec": {"drivers": drivers}}),) if drivers else ()
+
+
+def names_gpus(trace: Trace) -> bool:
+    """Return whether GPUs keep their recorded resource name. All nodes and GPU pods must be from a cluster."""
+    if trace.nodes["details"].null_count:
+        return False
+    return bool(valid(trace.pods, "containers")[column(trace.pods, "gpu_count") > 0].all())
 
 
 def valid_label(text: str) -> str:
@@ -119,7 +145,8 @@ def _names(row: Row) -> list[str]:
 
 def _named(node: Node, name: str) -> Node:
     meta = node.metadata
-    return node.replaced(metadata=meta.replaced(name=name, labels=meta.labels | {HOSTNAME_LABEL: label_text(name)}))
+    hostname = meta.labels[HOSTNAME_LABEL] or label_text(name)
+    return node.replaced(metadata=meta.replaced(name=name, labels=meta.labels | {HOSTNAME_LABEL: hostname}))
 
 
 def _has_recorded_nodes(trace: Trace) -> bool:
@@ -127,13 +154,13 @@ def _has_recorded_nodes(trace: Trace) -> bool:
     proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
     # The edit "nodes 50%" keeps some of the nodes; "nodes machines.csv" replaces them.
     replaced = any(re.match(r"nodes (?![\d.]+%?:)", edit) for edit in manifest.edits)
-    return manifest.importer in _RECORDINGS and not (proposed or replaced)
+    return (manifest.importer in _RECORDINGS and not (proposed or replaced)) or not trace.nodes["details"].null_count
 
 
-def _node(row: Row, max_pods: int, recorded: bool) -> dict[str, Any]:
+def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str, Any]:
     """Build the manifest of an unnamed node. A ``recorded`` node has only the labels that it had."""
-    labels = dict(row["labels"] or ())
-    labels[HOSTNAME_LABEL] = ""
+    labels, details = dict(row["labels"] or ()), json.loads(row["details"] or "{}")
+    labels[HOSTNAME_LABEL] = details.get("hostname", "")
     labels.update({label: str(row[field]) for field, label in NODE_LABELS.items() if row[field] is not None})
     if not recorded:
         labels = with_well_known_labels(labels, "")
@@ -144,7 +171,8 @@ def _node(row: Row, max_pods: int, recorded: bool) -> dict[str, Any]:
         amounts["ephemeral-storage"] = str(row["disk_b"])
     amounts["pods"] = str(row["max_pods"] if row["max_pods"] is not None else max_pods)
     if row["gpu_count"]:
-        amounts[GPU_MILLI] = str(row["gpu_count"] * MILLI_PER_GPU)
+        resource = details.get("gpuResource", WHOLE_GPU_RESOURCES[0]) if named_gpus else GPU_MILLI
+        amounts[resource] = str(row["gpu_count"] * (MILLI_PER_GPU if resource == GPU_MILLI else 1))
     for entry in row["extended"] or ():
         amounts[entry["name"]] = str(math.floor(entry["qty"]))
     node: dict[str, Any] = {
@@ -153,10 +181,14 @@ def _node(row: Row, max_pods: int, recorded: bool) -> dict[str, Any]:
         "metadata": {"name": "", "labels": labels},
         "status": {"capacity": amounts, "allocatable": amounts},
     }
+    node["status"] |= {name: details[name] for name in ("images", "declaredFeatures") if name in details}
+    if "kubeletVersion" in details:
+        node["status"]["nodeInfo"] = {"kubeletVersion": details["kubeletVersion"]}
     spec: dict[str, Any] = {}
     if row["taints"]:
         spec["taints"] = [{k: v for k, v in taint.items() if v} for taint in row["taints"]]
-    if row.get("unschedulable"):
+    # The node controller removes this taint from a node that is not cordoned.
+    if row.get("unschedulable") or (row["details"] and any(one["key"] == CORDON_TAINT for one in row["taints"] or ())):
         spec["unschedulable"] = True
     return {**node, "spec": spec} if spec else node
 

@@ -14,15 +14,16 @@ from ksched.accounting.arrays import Groups
 from ksched.common import limits
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
-from ksched.objects import Deployment, Job, KubeObject, ObjectMeta, Pod, PodSpec, PodTemplateSpec
+from ksched.objects import Deployment, Job, KubeObject, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplateSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.dependencies import dependencies
+from ksched.traces.kubernetes.recorded import Origin, is_cluster, origins_of
 from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
-from ksched.traces.pod_metadata import PodMetadata
+from ksched.traces.pod_metadata import PodMetadata, label_text
 from ksched.traces.schema import ReplayMode
 from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns
-from ksched.traces.times import cut_off, first_submission, services
+from ksched.traces.times import cut_off, daemon_rows, first_submission, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
 _ENDLESS = (None,)
@@ -35,8 +36,8 @@ _TEMPLATE = PodTemplateSpec.model_construct(
     metadata=ObjectMeta.model_construct(labels={}, annotations={}), spec=PodSpec.model_construct()
 )
 
-_Contents = Iterator[tuple[str, "PodRows", bool]]
-"""The workload annotation and the pods of some arrivals, and whether they belong to a service."""
+_Contents = Iterator[tuple[str, "PodRows", bool, Origin | None]]
+"""The workload annotation and the pods of some arrivals, whether they belong to a service, and their origin."""
 Expand = Literal["workloads", "pods"]
 
 
@@ -200,6 +201,8 @@ def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = Fals
     Jobs become Jobs, services become Deployments, and with ``expand="pods"`` both become bare Pods. ``claims`` requests
     GPUs by claim. With ``rows``, Jobs and bare pods arrive as :class:`PodRows`.
 
+    The replicas of a Kubernetes cluster become Pods with their recorded owners. Its DaemonSets are no arrivals.
+
     The attempts of a logical pod become one pod, with the submission of the first, the run time of the longest and
     otherwise the fields of the last. A pod without a run time is deleted at its t_end or, without that, runs for as
     long as the trace observed it (:func:`ksched.traces.times.cut_off`).
@@ -213,6 +216,8 @@ def timestamp(trace: Trace, *, expand: Expand = "workloads", claims: bool = Fals
     if expand not in ("workloads", "pods"):
         raise InputError(f"expand: {expand!r} is neither workloads nor pods")
     work = _LogicalPods(trace, "timestamp", claims)
+    if not len(work.rows):
+        return Replay("timestamp", 0, 0, list)
     groups = _Submissions(work)
     awaited = {dep for deps in groups.dependencies.after.values() for dep in deps}
     pods = zip(work.workload_id.tolist(), work.siblings.tolist(), strict=True) if awaited else ()
@@ -333,6 +338,10 @@ class _LogicalPods:
         if column(trace.pods, "attempt").any():
             self.submit, self.run = self.submit.copy(), self.run.copy()
             self.rows = _last_attempts(trace, self.submit, self.run)
+        if (is_daemon := daemon_rows(trace)).any():
+            self.rows = self.rows[~is_daemon[self.rows]]
+        self.origins = origins_of(trace) if is_cluster(trace) else None
+        self._own_names = _unique_names(trace) if self.origins is not None and mode != "timestamp" else None
         self.siblings = np.bincount(self.workload_row[self.rows], minlength=trace.workloads.num_rows)
         self._names = trace.workloads.column("name")
         self._listed: list[str] | None = None
@@ -360,6 +369,8 @@ class _LogicalPods:
         ]
 
     def _pod_name(self, name: str, workload: int, row: int) -> str:
+        if self._own_names is not None and (own := self._own_names[row]):
+            return own
         return name if self.siblings.item(workload) == 1 else f"{name}-{self.index[row]}"
 
     def spec(self, shape: int, is_service: bool) -> PodSpec:
@@ -385,7 +396,11 @@ class _LogicalPods:
             annotations=annotations,
         )
         spec = self.spec(self.shapes.code.item(row), self.service.item(workload))
-        return pairing, blank.replaced(metadata=metadata, spec=spec)
+        return pairing, _from(self.origin(row), blank.replaced(metadata=metadata, spec=spec))
+
+    def origin(self, row: int) -> Origin | None:
+        """Return what the pod in this row was in a Kubernetes cluster."""
+        return None if self.origins is None else self.origins.of(row)
 
     def lasting_pod(self, i: int) -> tuple[str, Pod]:
         """Return :meth:`pod` without a name, cached because most pods occur in every order."""
@@ -399,6 +414,26 @@ class _LogicalPods:
 def _lasting_work(trace: Trace, claims: bool) -> _LogicalPods:
     """Cache the logical pods, which the orders of all seeds share."""
     return _LogicalPods(trace, "inflate", claims)
+
+
+def _unique_names(trace: Trace) -> list[str | None]:
+    """List the recorded name of each pod; None where there is none, or an earlier pod of its namespace has it."""
+    origins, first = origins_of(trace), dict[tuple[str, str], int]()
+    return [
+        name
+        if name and (origin := origins.of(row)) and first.setdefault((origin.namespace, name), row) == row
+        else None
+        for row, name in enumerate(trace.pods["name"].to_pylist())
+    ]
+
+
+def _from(origin: Origin | None, pod: Pod) -> Pod:
+    """Give a pod the metadata that it had in its cluster."""
+    if origin is None:
+        return pod
+    meta = pod.metadata
+    texts = {"labels": origin.labels | meta.labels, "annotations": origin.annotations | meta.annotations}
+    return pod.replaced(metadata=meta.replaced(namespace=origin.namespace, owner_references=origin.owners, **texts))
 
 
 def _last_attempts(trace: Trace, submit: Array, run: Array) -> Array:
@@ -434,7 +469,12 @@ class _Submissions:
         if len(late):
             text = f"column t_end, row {rows[late[0]] + 1}: the pod ends before it is submitted"
             raise InputError(text, where=f"{work.trace.where}: pods", hint="see `ksched traces check`")
-        keys = (submit, work.workload_row[rows], work.shapes.code[rows], (run >= 0) + 2 * censored[rows])
+        keys: tuple[Array, ...] = (submit, work.workload_row[rows], work.shapes.code[rows])
+        keys += ((run >= 0) + 2 * censored[rows],)
+        if work.origins is not None:
+            # A recorded replica keeps its own deletion, as it is no part of a Deployment that would replace it.
+            alone = np.where(work.service[work.workload_row[rows]] & (work.origins.code[rows] >= 0), rows, -1)
+            keys += (work.origins.code[rows], alone)
         # Within a group by index, so that run_ns[i] is that of completion index i.
         order = np.lexsort((work.index[rows], *reversed(keys)))
         new = np.ones(len(order), dtype=bool)
@@ -476,12 +516,12 @@ class _Submissions:
         columns = (self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
         whole = (self.work.siblings[self._workload[chunk]] == self._stop[chunk] - self._start[chunk]).tolist()
         groups = zip(contents, numbers, whole, *(values[chunk].tolist() for values in columns), strict=True)
-        for (name, pods, is_service), number, is_whole, start, stop, time, lasts, completes, censored in groups:
+        for (name, pods, is_service, origin), number, is_whole, start, stop, time, lasts, completes, censored in groups:
             size = stop - start
             run = _ENDLESS * size if not completes else (lasts,) if size == 1 else tuple(self._run[start:stop].tolist())
             delete = None if completes or lasts < 0 else time + lasts
-            is_row = rows and (pods.is_bare or not is_service)
-            objects = (pods,) if is_row else _as_objects(name, pods, size, is_service)
+            is_row = rows and origin is None and (pods.is_bare or not is_service)
+            objects = (pods,) if is_row else _as_objects(name, pods, size, is_service, origin)
             arrivals.append(
                 Arrival(time, objects, run, delete, name, censored, number, after.get(number, ()), (), is_whole)
             )
@@ -491,28 +531,39 @@ class _Submissions:
         work, workloads = self.work, self._workload[chunk]
         names, shapes = work.workload_names(workloads), work.shapes.code[self._row[chunk]]
         columns = [shapes, work.service[workloads], self._part[chunk], work.siblings[workloads]]
-        columns += [self._start[chunk], self._stop[chunk]]
+        columns += [self._start[chunk], self._stop[chunk], self._row[chunk]]
         groups = zip(names, work.metadata.of_many(workloads, names), *(each.tolist() for each in columns), strict=True)
-        for name, (labels, written), shape, is_service, part, siblings, start, stop in groups:
-            if part and not bare:
+        for name, (labels, written), shape, is_service, part, siblings, start, stop, row in groups:
+            origin = work.origin(row)
+            is_bare = bare or (is_service and origin is not None)
+            if part and not is_bare:
                 written[JOB_ANNOTATION] = name
                 name = f"{name}-part-{part}"
             written[WORKLOAD_ANNOTATION] = name
             indexes = None
-            if bare and siblings > 1:
+            if is_bare and siblings > 1:
                 indexes = work.index[work.rows[self._members[start:stop]]].tolist()
                 written[COMPLETION_INDEX] = str(indexes[0])  # so that it has the same position in every pod's map
-            yield (
-                name,
-                PodRows(RowMetadata(labels, written), work.spec(shape, is_service), bare, indexes),
-                is_service,
-            )
+            pods = PodRows(RowMetadata(labels, written), work.spec(shape, is_service), is_bare, indexes)
+            yield name, pods, is_service, origin
 
 
-def _as_objects(name: str, pods: PodRows, size: int, is_service: bool) -> tuple[Any, ...]:
+def _as_objects(name: str, pods: PodRows, size: int, is_service: bool, origin: Origin | None) -> tuple[Any, ...]:
     if pods.is_bare:
-        return tuple([pods.bare_pod(name, position) for position in range(size)])
+        origin = origin if is_service or origin is None else origin._replace(owners=())
+        return tuple([_from(origin, pods.bare_pod(name, position)) for position in range(size)])
+    if origin is not None:
+        return (_recorded_job(name, pods, size, origin),)
     return ((_deployment if is_service else _job)(name, _template(pods), size),)
+
+
+def _recorded_job(name: str, pods: PodRows, size: int, origin: Origin) -> Job:
+    """Build a Job whose pods keep their namespace and labels, including those of the Job that they had."""
+    selected, (labels, annotations) = {WORKLOAD_ANNOTATION: label_text(name)}, pods.metadata
+    metadata = RowMetadata(origin.labels | labels | selected, origin.annotations | annotations)
+    job = _job(name, _template(pods.replaced(metadata=metadata)), size)
+    spec = job.spec.replaced(manual_selector=True, selector=LabelSelector(match_labels=selected))
+    return job.replaced(metadata=job.metadata.replaced(namespace=origin.namespace), spec=spec)
 
 
 def _template(pods: PodRows) -> PodTemplateSpec:

@@ -20,7 +20,10 @@ from ksched.common.options import Options
 
 
 class WorkloadKind(enum.IntEnum):
-    """The kind of workload, which selects the Kubernetes object that a replay creates."""
+    """The kind of workload, which selects the Kubernetes object that a replay creates.
+
+    A DAEMON has one row in ``pods``, which stands for a pod on each node that it selects.
+    """
 
     JOB = 0
     TASKGROUP = 1
@@ -28,6 +31,7 @@ class WorkloadKind(enum.IntEnum):
     ALLOC_SET = 3
     CRON = 4
     DAG = 5
+    DAEMON = 6
 
 
 class EndState(enum.IntEnum):
@@ -193,6 +197,12 @@ NODES = TableSchema(
         Column("partition", DICTIONARY, "Hard partition (virtual cluster, queue) the node belongs to."),
         Column("platform", DICTIONARY, "Hardware platform, where the source names one."),
         Column("count", I32, "How many identical nodes the row stands for.", "nodes", nullable=False, minimum=1),
+        Column(
+            "details",
+            DICTIONARY,
+            "JSON object for a Kubernetes node: `hostname` (the label, if it is not the name), `gpuResource`, "
+            "`kubeletVersion`, `images`, `declaredFeatures` and `csiDrivers`.",
+        ),
     ),
     required=True,
 )
@@ -293,6 +303,14 @@ PODS = TableSchema(
         Column("constraint_set", I32, "Rows of `constraints` its node has to satisfy.", minimum=0),
         Column("node_fraction", NODE_FRACTION, "Requests as fractions of a platform's node, one entry a platform."),
         Column("spec_ref", I32, "Row of `templates`: the rest of its Kubernetes spec.", minimum=0),
+        Column("name", pa.utf8(), "Name of a Kubernetes pod, which it keeps in mode snapshot."),
+        Column("metadata", DICTIONARY, "JSON of a Kubernetes pod's namespace, labels, annotations and owner."),
+        Column(
+            "containers",
+            DICTIONARY,
+            "JSON of a Kubernetes pod's containers, init containers and overhead. Where their requests differ from "
+            "the columns, the columns count.",
+        ),
         Column("quality", U16, "Bits: " + ", ".join(f"{q.value} {q.name}" for q in Quality) + ".", nullable=False),
     ),
     required=True,
@@ -317,6 +335,15 @@ TEMPLATES = TableSchema(
     (
         Column("spec_ref", I32, "Number of the template.", nullable=False, minimum=0, unique=True),
         Column("spec", pa.utf8(), "JSON of a partial PodSpec without containers.", nullable=False),
+    ),
+)
+
+OBJECTS = TableSchema(
+    "objects",
+    "Kubernetes objects that the scheduler reads beside nodes and pods: owners, Services, volumes, budgets.",
+    (
+        Column("kind", DICTIONARY, "The object's kind.", nullable=False),
+        Column("manifest", pa.utf8(), "JSON of the object. It exists throughout a replay.", nullable=False),
     ),
 )
 
@@ -376,7 +403,8 @@ PROFILES = TableSchema(
 )
 
 TABLES: dict[str, TableSchema] = {
-    t.name: t for t in (NODES, NODE_EVENTS, WORKLOADS, PODS, CONSTRAINTS, TEMPLATES, USAGE, POD_EVENTS, PROFILES)
+    t.name: t
+    for t in (NODES, NODE_EVENTS, WORKLOADS, PODS, CONSTRAINTS, TEMPLATES, OBJECTS, USAGE, POD_EVENTS, PROFILES)
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
@@ -387,6 +415,8 @@ WARNING = "warning: "
 """The start of an entry in ``Manifest.notes`` that reports a likely error."""
 POD_FIELD_WARNING = f"{WARNING}in imported pods, "
 """The prefix of notes that every run repeats."""
+CLUSTER_WARNING = f"{WARNING}in the imported cluster, "
+"""Likewise, for what is missing from the objects of a Kubernetes cluster."""
 
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 

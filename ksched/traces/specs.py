@@ -14,14 +14,14 @@ import pyarrow.compute as pc
 from pydantic import ValidationError
 
 from ksched.errors import InputError
-from ksched.objects import PodSpec, PriorityClass
+from ksched.objects import PodSpec, PriorityClass, gpu_request, pod_requests
 from ksched.objects.apis.devices import ResourceClaimTemplate
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES
-from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
+from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import MAX_US
 from ksched.traces.gpu_claims import GPU_CLAIM, gpu_template
-from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes
+from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes, names_gpus
 from ksched.traces.schema import ConstraintOp
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
@@ -30,7 +30,7 @@ _SYSTEM_CLASS_NAMES = {value: name for name, value in SYSTEM_CLASSES.items()}
 
 _NUMERIC = ("cpu_milli", "cpu_limit", "memory_b", "memory_limit", "disk_b", "gpu_count", "gpu_milli",
             "constraint_set", "spec_ref")  # fmt: skip
-_SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "pod_id"]
+_SPEC_COLUMNS = [*_NUMERIC, "gpu_models", "extended", "affinity", "containers", "pod_id"]
 _BLOCK = 1024
 _VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
 _INVALID_NAME = re.compile(r"[^a-z0-9-]+")
@@ -59,6 +59,7 @@ class Shapes:
         self._priority = _priorities(trace)
         self._constraints = _constraint_terms(trace)
         self._templates = _template_specs(trace)
+        self._names_gpus = names_gpus(trace)
         self._specs: dict[tuple[int, str, bool], PodSpec] = {}
         self._examples: dict[int, list[dict[str, Any]]] = {}
         keys = _shape_keys(trace, self._priority)
@@ -109,6 +110,8 @@ class Shapes:
         if resources:
             container["resources"] = resources
         data.update(containers=[container], restartPolicy=restart_policy)
+        if pod["containers"]:
+            data |= self._recorded_containers(pod, container, claims_gpus=template is not None)
         affinity = self._affinity(pod, data.get("affinity") or {})
         if affinity:
             data["affinity"] = affinity
@@ -124,6 +127,24 @@ class Shapes:
             place = ".".join(str(part) for part in fault["loc"])
             text = f"row {row + 1} is not a valid pod spec: {place}: {fault['msg']}"
             raise InputError(text, where=f"{self._trace.where}: pods") from None
+
+    def _recorded_containers(
+        self, pod: Mapping[str, Any], of_columns: dict[str, Any], *, claims_gpus: bool
+    ) -> dict[str, Any]:
+        """Return a Kubernetes pod's own containers or, if they contradict the columns, only their ports and image."""
+        where = f"{self._trace.where}: pods, column containers, pod_id {pod['pod_id']}"
+        recorded = _json_object(pod["containers"], where)
+        try:
+            own, plain = (PodSpec.model_validate(one) for one in (recorded, {"containers": [of_columns]}))
+        except ValidationError as error:
+            raise InputError(f"not the containers of a pod: {error.errors()[0]['msg']}", where=where) from None
+        asked = [{k: v for k, v in pod_requests(one).items() if v and k not in GPU_RESOURCES} for one in (own, plain)]
+        keeps_gpus = gpu_request(own) == gpu_request(plain) and (self._names_gpus or not pod["gpu_count"])
+        if own.containers and asked[0] == asked[1] and keeps_gpus and not claims_gpus:
+            return recorded
+        ports = [port.to_dict() for container in own.containers for port in container.ports]
+        image = own.containers[0].image if own.containers else IMAGE
+        return {"containers": [{**of_columns, "image": image, **({"ports": ports} if ports else {})}]}
 
     def _affinity(self, pod: Mapping[str, Any], of_template: dict[str, Any]) -> dict[str, Any]:
         where = f"{self._trace.where}: pods, column affinity, pod_id {pod['pod_id']}"
@@ -162,6 +183,8 @@ def _shape_keys(trace: Trace, priority: tuple[Array, Array]) -> Array:
     parts.append(_codes(*priority))
     parts.append(_text_codes(pc.binary_join(pods.column("gpu_models").combine_chunks(), "|")))
     parts.append(_text_codes(pods.column("affinity").combine_chunks().cast(pa.utf8())))
+    if pods["containers"].null_count < pods.num_rows:
+        parts.append(_text_codes(pods["containers"].combine_chunks().cast(pa.utf8())))
     extended = pods.column("extended")
     if extended.null_count < pods.num_rows:
         texts = [None if value is None else json.dumps(value) for value in extended.to_pylist()]

@@ -22,11 +22,24 @@ def last_time(pods: pa.Table) -> int:
 
 def services(trace: Trace) -> Array:
     """Mark the workloads that run until they are deleted."""
-    return np.isin(column(trace.workloads, "kind"), [WorkloadKind.SERVICE.value, WorkloadKind.ALLOC_SET.value])
+    kinds = (WorkloadKind.SERVICE, WorkloadKind.ALLOC_SET, WorkloadKind.DAEMON)
+    return np.isin(column(trace.workloads, "kind"), [kind.value for kind in kinds])
+
+
+def daemon_rows(trace: Trace) -> Array:
+    """Mark the rows of ``pods`` that stand for a DaemonSet."""
+    is_daemon = column(trace.workloads, "kind") == WorkloadKind.DAEMON.value
+    return np.asarray(is_daemon[workload_rows(trace)]) if is_daemon.any() else np.zeros(len(trace.pods), dtype=np.bool_)
 
 
 def cut_off(trace: Trace) -> tuple[Array, Array]:
-    """Mark the pods, other than services, with neither run time nor end, and return their least run times (us).
+    """Mark the pods, other than services, that are :func:`open_ended`, and return their least run times (us)."""
+    is_open, lasts = open_ended(trace)
+    return (is_open & ~services(trace)[workload_rows(trace)] if is_open.any() else is_open), lasts
+
+
+def open_ended(trace: Trace) -> tuple[Array, Array]:
+    """Mark the pods with neither run time nor end, and return their least run times (us).
 
     These last from the start, or else the submission, to the end of the trace. No pod is marked if the trace has no
     run times and ends at its last submission.
@@ -38,4 +51,4 @@ def cut_off(trace: Trace) -> tuple[Array, Array]:
     if not open_end.any() or (open_end.all() and end <= submit.max()):
         return np.zeros(pods.num_rows, dtype=np.bool_), np.zeros(pods.num_rows, dtype=np.int64)
     start = np.where(valid(pods, "t_start"), column(pods, "t_start"), submit)
-    return open_end & ~services(trace)[workload_rows(trace)], np.maximum(end - start, 0)
+    return open_end, np.maximum(end - start, 0)

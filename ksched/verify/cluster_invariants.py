@@ -11,7 +11,7 @@ from itertools import combinations, pairwise
 from typing import Any
 
 from ksched.cluster.apiserver.registry import RESOURCES
-from ksched.cluster.controllers.apps.daemon_pods import Placement, target
+from ksched.cluster.controllers.apps.daemon_pods import target
 from ksched.cluster.controllers.common.pods import ready_since
 from ksched.cluster.controllers.jobs.tracking import finished_condition, is_tracked
 from ksched.framework import SchedulerCache
@@ -20,6 +20,7 @@ from ksched.objects.apis.batch import Job
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.resources import allocatable_amounts, pod_requests
 from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, SUCCEEDED
@@ -231,7 +232,7 @@ def workloads_are_what_they_should_be(record: Record) -> Broken:
 
 def _wanted(record: Record, obj: Any) -> int:
     if isinstance(obj, DaemonSet):
-        return sum(Placement(obj).on(node)[0] for node in record.now(Node))
+        return sum(DaemonNodes(obj.spec.template.spec).on(node)[0] for node in record.now(Node))
     return 1 if obj.spec.replicas is None else obj.spec.replicas
 
 

@@ -43,7 +43,7 @@ from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.kind import SCALE, STATUS, Kind
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.validation.field_errors import FieldErrors
-from ksched.objects.wellknown import DEFAULT_NAMESPACE
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, RECORDED
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 
@@ -373,7 +373,8 @@ class ApiServer:
         if given.resource_version:
             raise errors.internal("resourceVersion should not be set on objects to be created")
         # The resourceVersion is known when it is committed.
-        changes: dict[str, Any] = {"uid": self.names.uid(), "creation_timestamp": self.clock.timestamp()}
+        uid = given.uid if given.uid and RECORDED in given.annotations else self.names.uid()
+        changes: dict[str, Any] = {"uid": uid, "creation_timestamp": self.clock.timestamp()}
         namespace = given.namespace
         if namespace is None and resource.namespaced:
             namespace = changes["namespace"] = DEFAULT_NAMESPACE

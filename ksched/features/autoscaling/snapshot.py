@@ -12,7 +12,7 @@ from functools import partial
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.framework_objects import start_informers
-from ksched.cluster.controllers.apps.daemon_pods import Placement, is_updated, unpinned_pod
+from ksched.cluster.controllers.apps.daemon_pods import is_updated, unpinned_pod
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.cache import SchedulerCache, node_table
@@ -24,6 +24,7 @@ from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
+from ksched.objects.daemons import DaemonNodes
 from ksched.objects.gpu import device_indices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
@@ -134,7 +135,7 @@ def unplaced(pod: Pod) -> Pod:
 @dataclass(slots=True)
 class _Daemon:
     daemon_set: DaemonSet
-    placement: Placement
+    placement: DaemonNodes
     pod: Pod
     is_admitted: bool = False
     """Whether ``pod`` has the spec of a real pod."""
@@ -173,7 +174,7 @@ class Daemons:
             pod = unpinned_pod(daemon_set, "")
             meta = pod.metadata.replaced(name=daemon_set.name, namespace=daemon_set.namespace)
             pod = default(pod.replaced(metadata=meta))
-            self._by_uid[daemon_set.metadata.uid] = _Daemon(daemon_set, Placement(daemon_set), pod)
+            self._by_uid[daemon_set.metadata.uid] = _Daemon(daemon_set, DaemonNodes(daemon_set.spec.template.spec), pod)
             self._changed()
 
     def _remove(self, daemon_set: DaemonSet) -> None:

@@ -19,7 +19,8 @@ from ksched.inspection.manifests.warnings import find_choice, find_warnings, why
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
 from ksched.objects.core.storage import CSINode
-from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL, MIRROR_POD
+from ksched.objects.daemons import belongs_to_node
+from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL
 from ksched.tables import PodView
 
 _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
@@ -58,8 +59,7 @@ def _obstacles(framework: Framework, pod: PodView, name: str) -> tuple[Obstacle,
 def _own_pods(framework: Framework, node: str, copy: str) -> Iterator[PodView]:
     for placed in list(framework.table.pods_on(node)):
         pod: Pod = placed.pod.pod
-        owner = pod.metadata.controller
-        if (owner is not None and owner.kind == "DaemonSet") or MIRROR_POD in pod.metadata.annotations:
+        if belongs_to_node(pod):
             yield PodView(pod.replaced(metadata=pod.metadata.replaced(name=f"{pod.name}-{copy}", uid=None)))
 
 

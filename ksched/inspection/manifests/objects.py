@@ -17,7 +17,7 @@ from ksched.framework.kubernetes.version import Features, known_versions
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Namespace, Node, Pod, PriorityClass, default, validate
 from ksched.objects import unsimulated as unsimulated  # declares the kinds that admission reads
-from ksched.objects.apis.scheduling import priority_class
+from ksched.objects.apis.scheduling import with_priority
 from ksched.objects.core.label_keys import merge_label_keys
 from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.core.storage import PersistentVolumeClaim
@@ -88,11 +88,7 @@ class Manifests:
 
     def admitted(self, pod: Pod, features: Features) -> Pod:
         """Resolve the pod's priority and merge its label keys, as this API server version would."""
-        if pod.spec.priority is None:
-            wanted = priority_class(pod.spec.priority_class_name, self.every(PriorityClass))
-            if wanted is not None:
-                policy = pod.spec.preemption_policy or wanted.preemption_policy
-                pod = pod.replaced(spec=pod.spec.replaced(priority=wanted.value or 0, preemption_policy=policy))
+        pod = with_priority(pod, self.every(PriorityClass))
         return merge_label_keys(pod, **features.merged_label_keys)
 
     def framework(self, profile: Profile, without: frozenset[str], seed: int = 0) -> Framework:

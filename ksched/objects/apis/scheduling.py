@@ -6,6 +6,7 @@ from typing import Final
 from pydantic import Field
 
 from ksched.objects.core.defaulting import filled
+from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.base import Bool, Int, KubeModel, Str, Struct
 from ksched.objects.machinery.kind import CHANGE, METADATA_CHANGE, RULES, Kind
 from ksched.objects.machinery.meta import KubeObject, ObjectMeta
@@ -88,6 +89,15 @@ def priority_class(name: str | None, classes: Iterable[PriorityClass]) -> Priori
     if name:
         return next((found for found in classes if found.name == name), None)
     return min((found for found in classes if found.global_default), key=lambda c: c.value or 0, default=None)
+
+
+def with_priority(pod: Pod, classes: Iterable[PriorityClass]) -> Pod:
+    """Give a pod without a priority that of its class, if the class is among ``classes`` or built in."""
+    wanted = priority_class(pod.spec.priority_class_name, classes) if pod.spec.priority is None else None
+    if wanted is None:
+        return pod
+    policy = pod.spec.preemption_policy or wanted.preemption_policy
+    return pod.replaced(spec=pod.spec.replaced(priority=wanted.value or 0, preemption_policy=policy))
 
 
 class LeaseSpec(KubeModel):

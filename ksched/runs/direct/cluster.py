@@ -21,7 +21,7 @@ from ksched.runs.direct.jobs import Jobs
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.port import DirectPort
 from ksched.runs.direct.rows import Rows
-from ksched.runs.direct.store import PodStore, StoredPod
+from ksched.runs.direct.store import PodStore, StoredPod, stored_name
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.recorder import Recorder
@@ -30,6 +30,7 @@ from ksched.runs.source import expected_pods, setup_source
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
+from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.replay import Arrival, PodRows
 
 _COMPONENTS = ("etcd", "apiserver", "controllers", "kubelet", "runtime", "images", "proxy")
@@ -51,6 +52,8 @@ _SUPPORTED_SPEC = frozenset(
         "topology_spread_constraints",
     }
 )
+_PLACED_SPEC = frozenset({"init_containers", "overhead", "resources", "volumes"})
+"""Further fields that a Kubernetes cluster's pods may have, as they are only placed."""
 
 
 def full_model_reasons(setup: Setup) -> Iterator[str]:
@@ -96,10 +99,14 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
     nodes = source.nodes()
     if not nodes:
         yield "the trace begins without nodes"
-    if any(taint.effect == NO_EXECUTE for node in nodes for taint in node.spec.taints):
+    pods, is_snapshot = expected_pods(setup.trace()), setup.replay["mode"] == "snapshot"
+    is_recorded = is_cluster(setup.trace())
+    if is_recorded and not is_snapshot:
+        yield "the trace has the controllers of a Kubernetes cluster"
+    if not is_recorded and any(taint.effect == NO_EXECUTE for node in nodes for taint in node.spec.taints):
         yield "a node has a NoExecute taint"
-    for pod in expected_pods(setup.trace()):
-        if fields := pod.info.spec.model_fields_set - _SUPPORTED_SPEC:
+    for pod in pods:
+        if fields := pod.info.spec.model_fields_set - _SUPPORTED_SPEC - (_PLACED_SPEC if is_recorded else set()):
             yield f"pods set spec.{camel(min(fields))}"
 
 
@@ -200,5 +207,5 @@ class _DirectClient(WorkloadClient):
     def delete(self, cls: type[KubeObject], namespace: str | None, name: str, **options: Any) -> None:
         if cls is not Pod:
             super().delete(cls, namespace, name, **options)
-        elif (stored := self._store.find(name, options.get("uid"))) is not None:
+        elif (stored := self._store.find(stored_name(namespace, name), options.get("uid"))) is not None:
             self._store.delete(stored, options.get("grace_seconds"))

@@ -14,7 +14,7 @@ from ksched.objects import Condition
 from ksched.objects.machinery.meta import with_condition
 from ksched.runs.direct.omitted import conditions_of, hand_over
 from ksched.runs.direct.pod_row import PodRow
-from ksched.runs.direct.store import PodStore, PodWatch, StoredPod
+from ksched.runs.direct.store import PodStore, PodWatch, StoredPod, stored_name
 from ksched.tables import PodView
 
 
@@ -37,7 +37,7 @@ class DirectPort(ApiServerPort):
         self.starts_at_binding = False
         """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
         self._store = store
-        self._kernel = client.api.kernel
+        self._kernel, self._lookup = client.api.kernel, client.api.lookup
         self._clears_nomination = binding_clears_nomination
         self._api = _NoApi()
 
@@ -53,6 +53,9 @@ class DirectPort(ApiServerPort):
         self._store.everything = PodWatch(self._kernel, handlers)
         return self._store.everything
 
+    def _find(self, pod: PodView) -> StoredPod | None:
+        return self._store.find(stored_name(pod.namespace, pod.name), pod.uid)
+
     def bind(self, pod: PodView, node: str, annotations: Mapping[str, str], done: Done) -> None:
         if type(pod) is PodRow and pod.is_current:
             pod.bind(node, annotations, self._kernel.now)
@@ -60,7 +63,7 @@ class DirectPort(ApiServerPort):
             self._store.on_bound_pod(pod, node)
             self._kernel.post(done, None, None)
             return
-        stored = self._store.find(pod.name, pod.uid)
+        stored = self._find(pod)
         if stored is None or stored.pod.metadata.deletion_timestamp is not None or stored.pod.spec.node_name:
             self._kernel.post(done, None, errors.conflict("pods/binding", pod.name, "the pod is deleted or bound"))
             return
@@ -77,7 +80,9 @@ class DirectPort(ApiServerPort):
         self._kernel.post(done, bound, None)
 
     def evict(self, victim: PodView, condition: Condition, done: Done) -> None:
-        stored = self._store.find(victim.name, victim.uid)
+        if self._lookup.every("poddisruptionbudgets", None):
+            hand_over("a preemption depends on disruption budgets")
+        stored = self._find(victim)
         if stored is None:
             self._kernel.post(done, False, None)
             return
@@ -92,7 +97,7 @@ class DirectPort(ApiServerPort):
         self._kernel.post(done, existed, None)
 
     def nominate(self, pod: PodView, node: str | None) -> None:
-        stored = self._store.find(pod.name, pod.uid) if node or not pod.is_current else None
+        stored = self._find(pod) if node or not pod.is_current else None
         if stored is not None and stored.pod.status.nominated_node_name != (node or None):
             self._store.set_status(stored, nominated_node_name=node or None)
 
@@ -101,7 +106,7 @@ class DirectPort(ApiServerPort):
     ) -> None:
         assert done is None  # only a scheduler with a rate limit waits, and that needs the full model
         is_unchanged = nominated is None or (pod.is_current and not nominated)
-        stored = None if is_unchanged else self._store.find(pod.name, pod.uid)
+        stored = None if is_unchanged else self._find(pod)
         if stored is not None and not stored.pod.spec.node_name:
             self.nominate(pod, nominated)
 

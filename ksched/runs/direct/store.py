@@ -19,6 +19,11 @@ from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
 
 
+def stored_name(namespace: str | None, name: str) -> str:
+    """Return the key of a pod in a :class:`PodStore`."""
+    return name if namespace == DEFAULT_NAMESPACE or not namespace else f"{namespace}/{name}"
+
+
 class Owner:
     """The controller of some pods. The store keeps its ``pods``, in order of creation."""
 
@@ -88,9 +93,9 @@ class PodWatch:
             self._post(self._deliver)
         self._changes.append((pod, is_gone))
 
-    def drop(self, name: str, pod: Pod) -> None:
+    def drop(self, pod: Pod) -> None:
         """Deliver the removal of a pod now."""
-        if self.store.pop((DEFAULT_NAMESPACE, name), None) is not None and self._on_delete is not None:
+        if self.store.pop((pod.metadata.namespace or "", pod.name), None) is not None and self._on_delete is not None:
             self._on_delete(pod)
 
     def _deliver(self) -> None:
@@ -100,9 +105,9 @@ class PodWatch:
                 self.on_rows_bound([pod])
                 continue
             if is_gone:
-                self.drop(pod.name, pod)
+                self.drop(pod)
                 continue
-            key = (DEFAULT_NAMESPACE, pod.metadata.name)
+            key = (pod.metadata.namespace, pod.metadata.name)
             old, self.store[key] = dict.get(self.store, key), pod
             if old is None:
                 if self._on_add is not None:
@@ -112,7 +117,7 @@ class PodWatch:
 
 
 class PodStore:
-    """The pods of a trace, which share one namespace.
+    """The pods of a trace, by :func:`stored_name`. Only bare pods can be outside the default namespace.
 
     Observers and owners are notified during a write, watches in a later event.
     """
@@ -168,11 +173,13 @@ class PodStore:
 
     def create(self, stored: StoredPod, pod: Pod) -> None:
         """Create a bare pod."""
-        stored.name, stored.uid = pod.name, self._names.uid()
+        stored.name, stored.uid = stored_name(pod.namespace, pod.name), self._names.uid()
         if stored.name in self.by_name or stored.name in self.rows or stored.name in self.unlisted:
             raise NeedsFullModel(f"two pods are named {pod.name}")
         now = self._clock.timestamp()
         self._add(stored, pod, pod.metadata.replaced(uid=stored.uid, creation_timestamp=now, generation=1))
+        if node := pod.spec.node_name:
+            self.on_bound_pod(stored, node)
 
     def generate(
         self,
@@ -249,7 +256,7 @@ class PodStore:
             self.everything.send(finished, True)
         if self.on_success is not None and GANG in pod.metadata.annotations:
             self._kernel.post(self.on_success, pod)
-        self.unfinished.drop(stored.name, pod)
+        self.unfinished.drop(pod)
 
     def purge(self, uids: Sequence[str], t_us: int | None) -> None:
         """Report when pods that had succeeded were deleted; None for garbage collection."""

@@ -1,6 +1,7 @@
 """React to interrupted pods as the users of a cluster would: resubmit bare pods, and restart gangs as a whole.
 
-Jobs and Deployments replace their pods themselves. docs/background/jobs.md states the rules.
+Jobs and Deployments replace their pods themselves. The recorded owners of a Kubernetes cluster do not, so their pods
+are resubmitted after any interruption. docs/background/jobs.md states the rules.
 """
 
 from __future__ import annotations
@@ -57,9 +58,10 @@ class Recovery:
         cluster.pod_observers.deleted.append(self._pod_deleted)
 
     def _interrupted(self, replica: Replica, attempt: Attempt, cause: Interruption) -> None:
-        if attempt.pod.metadata.controller is not None:
+        is_owned = attempt.pod.metadata.controller is not None
+        if is_owned and type(replica.arrival.objects[0]) is not Pod:
             self.restarts[cause.reason] += 1
-        elif replica.lost_to is None and (attempt.is_suspended or self._resubmits(cause)):
+        elif replica.lost_to is None and (is_owned or attempt.is_suspended or self._resubmits(cause)):
             self.restarts[cause.reason] += 1
             self._terminating[attempt.uid] = (replica, self._backoff(replica) if is_refusal(cause.reason) else 0)
         else:

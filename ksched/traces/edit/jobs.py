@@ -205,6 +205,8 @@ def joined(tables: Tables, manifest: Manifest, source: str, data: Path | None) -
         if name == "pods":
             table = with_column(table, "node_id", pa.nulls(table.num_rows, pa.int32()))
         result[name] = _below(result[name], table) if name in result else table
+    if (objects := other.table("objects")) is not None:  # of two objects with one name, a replay keeps the later
+        result["objects"] = _below(objects, tables["objects"]) if "objects" in tables else objects
     return Change(result, f"{added['pods'].num_rows:,} pods added to {tables['pods'].num_rows:,}", min(later, 0))
 
 

@@ -20,10 +20,10 @@ from ksched.common.csv_files import opened
 from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.manifests import parse
-from ksched.objects.wellknown import MIRROR_POD
 from ksched.traces.formats import found_files
-from ksched.traces.formats.kube_objects import PodTable, node_differences, pinned, queue_columns, seconds, workload_of
 from ksched.traces.formats.raw_files import file_format, provenance, stem
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.node_rows import node_differences
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.trace import Trace
 
@@ -43,9 +43,9 @@ def _read(found: Path, variant: str) -> Trace:
     log = _Log()
     for event in sorted(_events(files, log.drops), key=lambda event: str(event["requestReceivedTimestamp"])):
         log.take(event)
-    if not log.table.rows:
+    if not log.table.pods:
         raise InputError("contains no pod with its spec", where=str(found), hint=LEVEL)
-    if not any("start" in row for row in log.table.rows):
+    if not any(pod.start for pod in log.table.pods):
         log.changes[f"no pod has a start time: {LEVEL}"] = 1
     manifest = {
         "source": "audit log of a Kubernetes api-server",
@@ -103,7 +103,7 @@ class _Log:
     """The pods and nodes reconstructed from the events so far."""
 
     def __init__(self) -> None:
-        self.table = PodTable()
+        self.table = ClusterRecord()
         self.nodes: dict[str, Node] = {}
         """The first known state of each node."""
         self.node_events: list[dict[str, Any]] = []
@@ -111,7 +111,7 @@ class _Log:
         self.lives: dict[str, dict[str, float]] = {}
         self.drops: Counter[str] = Counter()
         self.changes: Counter[str] = Counter()
-        self._pods: dict[str, dict[str, Any]] = {}
+        self._pods: dict[str, RecordedPod] = {}
         self._begin: float | None = None
 
     def take(self, event: Mapping[str, Any]) -> None:
@@ -132,7 +132,7 @@ class _Log:
         if subresource == "binding":
             if key in self._pods:
                 target = (event.get("requestObject") or {}).get("target") or {}
-                self._pods[key].update(start=time, node=target.get("name"))
+                self._pods[key].start, self._pods[key].node = time, target.get("name")
             else:
                 self.drops["bindings of pods whose creation is not in the log"] += 1
             return
@@ -175,19 +175,14 @@ class _Log:
         if verb == "create" or key not in self._pods:
             if pod.status.phase in ENDS:
                 return
-            row: dict[str, Any] = {"job": workload_of(pod), "submit": time, "tenant": pod.namespace or None}
             if verb != "create":
                 self.changes["there before the log began: run times are what was left"] += 1
-                row["submit"] = self._begin
-            spec = pod.spec
-            if spec.node_name:
-                row.update(start=row["submit"], node=spec.node_name)
-                if verb == "create" or MIRROR_POD in pod.metadata.annotations:
-                    spec = pinned(spec)
-            self._pods[key] = self.table.add(spec, **row, **queue_columns(pod, {}))
-        elif pod.spec.node_name and "start" not in self._pods[key]:
+            submit = time if verb == "create" else self._begin or time
+            row = self._pods[key] = self.table.add_pod(pod.to_dict(), submit, pinned=verb == "create")
+            row.start = submit if pod.spec.node_name else None
+        elif pod.spec.node_name and self._pods[key].start is None:
             self.changes["binding not in the log: started at the first update that names a node"] += 1
-            self._pods[key].update(start=time, node=pod.spec.node_name)
+            self._pods[key].start, self._pods[key].node = time, pod.spec.node_name
         if pod.status.phase in ENDS:
             self._end(key, time, ENDS[pod.status.phase])
         elif verb == "delete":
@@ -196,10 +191,10 @@ class _Log:
     def _end(self, key: str, time: float, state: str) -> None:
         """Record a pod's end. Only a deletion is superseded by a later event."""
         row = self._pods[key]
-        if "start" not in row:
-            row["state"] = "pending"
-        elif row.get("state") in (None, "killed"):
-            row.update(end=time, state=state)
+        if row.start is None:
+            row.end, row.state = time, "pending"
+        elif row.state in (None, "killed"):
+            row.end, row.state = time, state
 
 
 FORMAT = file_format(

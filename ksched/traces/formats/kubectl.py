@@ -1,70 +1,129 @@
-"""Read a snapshot from ``kubectl get nodes,pods -A -o json`` or ``ksched snapshot``, without finished pods.
+"""Read a snapshot from ``ksched snapshot`` or ``kubectl get nodes,pods,... -A -o json``, without finished pods.
 
-It over-represents long-lived pods and has no arrival rate, so a replay places all pods at once.
+It over-represents long-lived pods and has no arrival rate, so a replay places all pods at once, oldest first.
 """
 
 from __future__ import annotations
 
+import warnings
 from collections import Counter
 from pathlib import Path
 
 from ksched.errors import InputError
-from ksched.objects import Job, Node, Pod, read_manifests
-from ksched.objects.kueue_labels import owner_key
-from ksched.objects.wellknown import MIRROR_POD
-from ksched.traces.formats.kube_objects import PodTable, pinned, queue_columns, seconds, workload_of
+from ksched.objects import Job, KubeObject, ManifestWarning, Node, Pod, UnknownFieldWarning, read_manifests
+from ksched.objects.daemons import belongs_to_node
+from ksched.objects.machinery.meta import condition_of
+from ksched.objects.manifests import no_collections
+from ksched.objects.wellknown import FINISHED
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.reduction import CLAIM, at, namespace_of, selected_labels
 from ksched.traces.trace import Trace
 
-ENDED = ("Succeeded", "Failed")
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
+_CONDITION_TAINTS = tuple(
+    f"node.kubernetes.io/{name}"
+    for name in ("not-ready", "unreachable", "disk-pressure", "memory-pressure", "pid-pressure", "network-unavailable")
+)
 
 
-def _belongs_to_node(pod: Pod) -> bool:
-    """Return whether this is a bound DaemonSet pod or a static pod."""
-    owner = pod.metadata.controller
-    local = MIRROR_POD in pod.metadata.annotations or (owner is not None and owner.kind in ("DaemonSet", "Node"))
-    return local and bool(pod.spec.node_name)
+def read_dump(path: Path, record: ClusterRecord) -> list[KubeObject]:
+    """Read the objects of a dump, and note in ``record`` those that cannot be read."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", ManifestWarning)
+        objects = read_manifests(path, brief=True)
+    for warning in caught:
+        text = str(warning.message).removeprefix(f"{path}: ")
+        if "no part in scheduling" not in text and not issubclass(warning.category, UnknownFieldWarning):
+            record.warn(text)
+    return objects
 
 
+@no_collections()
 def _read(path: Path, variant: str) -> Trace:
-    objects = read_manifests(path, brief=True)
+    record, drops = ClusterRecord(), Counter[str]()
+    objects = read_dump(path, record)
     pods = [found for found in objects if isinstance(found, Pod)]
+    nodes = [_usable(found) for found in objects if isinstance(found, Node)]
     if not pods:
-        hint = "write it with: kubectl get nodes,pods -A -o json"
-        raise InputError("holds no pods", where=str(path), hint=hint)
-    drops: Counter[str] = Counter()
-    table = PodTable()
-    owners = {owner_key(found): found for found in objects if not isinstance(found, Pod)}
+        raise InputError("holds no Pods", where=str(path), hint=f"use `ksched snapshot`, or: {export_command()}")
+    for found in objects:
+        if not isinstance(found, Pod | Node):
+            record.objects.add(found.to_dict())
     begin = min((seconds(time) for pod in pods if (time := pod.metadata.creation_timestamp)), default=0)
-    # Pods that belong to one node go first, or the others could take their place.
-    for pod in sorted(pods, key=lambda pod: not _belongs_to_node(pod)):
-        if pod.status.phase in ENDED:
-            drops["pods that had ended: they hold no resources"] += 1
+    holders = Counter(
+        label for node in nodes for label in (*node.metadata.labels.items(), ("metadata.name", node.name))
+    )
+    tied = set()
+    for pod in pods:
+        if reason := _reason_to_drop(pod):
+            drops[reason] += 1
             continue
-        created = seconds(pod.metadata.creation_timestamp)
-        table.add(
-            pinned(pod.spec) if _belongs_to_node(pod) else pod.spec,
-            job=workload_of(pod),
-            submit=begin if _belongs_to_node(pod) or not pod.metadata.creation_timestamp else created,
-            start=seconds(pod.status.start_time),
-            node=pod.spec.node_name,
-            tenant=pod.namespace or None,
-            state=(pod.status.phase or "pending").casefold(),
-            **queue_columns(pod, owners),
+        manifest, created = pod.to_dict(), pod.metadata.creation_timestamp
+        is_tied = belongs_to_node(pod) or _is_tied(manifest, record, holders)
+        row = record.add_pod(manifest, begin if is_tied or not created else seconds(created))
+        row.state = (pod.status.phase or "pending").casefold()
+        row.start = (
+            seconds(pod.status.start_time) if pod.status.start_time else row.submit if pod.spec.node_name else None
         )
+        tied |= {id(row)} if is_tied else set()
+    # A pod that only one node can run goes first, or the others could take its place.
+    record.pods.sort(key=lambda row: id(row) not in tied)
+    _warn_of_parts(record, pods, nodes)
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
-    manifest = {
+    facts = {
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),
         "changes": {SURVIVORS: 1},
         "replay_mode": "snapshot",
         **provenance(__name__, path),
     }
-    nodes = [node for node in objects if isinstance(node, Node)]
-    return table.trace([(node, {}) for node in nodes], name=variant, manifest=manifest)
+    return record.trace([(node, {}) for node in nodes], name=variant, manifest=facts)
+
+
+def _reason_to_drop(pod: Pod) -> str | None:
+    if pod.status.phase in FINISHED:
+        return "pods that had ended: they hold no resources"
+    owner = pod.metadata.controller
+    # These two controllers create the replacement only when the pod is gone.
+    if pod.metadata.deletion_timestamp and (owner is None or owner.kind not in ("StatefulSet", "DaemonSet")):
+        return "terminating pods: they are about to free their resources"
+    return None
+
+
+def _usable(node: Node) -> Node:
+    """Cordon a node that is not ready or is under pressure, since a replay's kubelet would clear its taints."""
+    ready = condition_of(node.status.conditions, "Ready")
+    taints = tuple(taint for taint in node.spec.taints if taint.key not in _CONDITION_TAINTS)
+    if len(taints) == len(node.spec.taints) and (ready is None or ready.status == "True"):
+        return node
+    return node.replaced(spec=node.spec.replaced(taints=taints, unschedulable=True))
+
+
+def _is_tied(pod: dict[str, object], record: ClusterRecord, holders: Counter[tuple[str, str]]) -> bool:
+    """Return whether a pod, or one of its volumes, selects a label that only the pod's node has."""
+    sources = [pod]
+    for volume in at(pod, "spec.volumes") or ():
+        claim = record.objects.get("PersistentVolumeClaim", namespace_of(pod), at(volume, f"{CLAIM}.claimName") or "")
+        sources.append(record.objects.get("PersistentVolume", "", at(claim, "spec.volumeName") or "") or {})
+    node = at(pod, "spec.nodeName")
+    return any(value == node and holders[key, node] == 1 for key, value in selected_labels(sources) if node)
+
+
+def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) -> None:
+    """Warn of a dump that covers only some namespaces or nodes."""
+    namespaces = {pod.namespace or "default" for pod in pods}
+    is_exported = any(node.status.node_info is not None for node in nodes)
+    if is_exported and len(namespaces) == 1 and namespaces != {"kube-system"}:
+        record.warn(
+            f"all Pods are of namespace {namespaces.pop()}, but others use the nodes too; run: {export_command()}"
+        )
+    unknown = {pod.spec.node_name for pod in pods if pod.status.phase not in FINISHED} - {node.name for node in nodes}
+    if nodes and (names := sorted(filter(None, unknown))):
+        record.warn(f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]}); run: {export_command()}")
 
 
 FORMAT = file_format(
@@ -72,6 +131,5 @@ FORMAT = file_format(
     "A cluster's objects as kubectl prints them",
     VARIANTS,
     _read,
-    verified=False,
     files="kubectl/*.json, kubectl/*.yaml, cluster.json",
 )

@@ -14,11 +14,9 @@ from typing import Any
 
 from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.objects.core.pod import Pod, PodSpec
-from ksched.objects.kueue_labels import MANAGED
-from ksched.objects.manifests import parse
-from ksched.traces.formats.kube_objects import PodTable, queue_columns
+from ksched.objects.kueue_labels import MANAGED, PRIORITY_CLASS, QUEUE_NAME
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod
 from ksched.traces.trace import Trace
 
 TEMPLATES = {
@@ -78,12 +76,11 @@ class _Cluster:
     """Owners with their live pods, the youngest last."""
 
     def __init__(self, lives: Mapping[str, list[Any]]) -> None:
-        self.table = PodTable(keep_selectors=True)
+        self.table = ClusterRecord(keep_selectors=True)
         self.drops: Counter[str] = Counter()
         self._lives = lives
-        self._pods: dict[str, list[dict[str, Any]]] = {}
-        self._queues: dict[str, dict[str, str]] = {}
-        self._specs: dict[str, tuple[str, PodSpec]] = {}
+        self._pods: dict[str, list[RecordedPod]] = {}
+        self._templates: dict[str, dict[str, Any]] = {}
 
     def take(self, event: Mapping[str, Any]) -> None:
         """Apply the changes of one event."""
@@ -100,12 +97,8 @@ class _Cluster:
         if not template or not template.get("spec"):
             self.drops[f"objects without a template of pods: {kind}"] += 1
             return
-        text = json.dumps(template["spec"], sort_keys=True)
-        if key not in self._specs or self._specs[key][0] != text:
-            pod = parse({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "pod"}, "spec": template["spec"]})
-            assert isinstance(pod, Pod)
-            self._specs[key] = (text, pod.spec)
-            self._queues[key] = _queue_columns(applied, template)
+        if key not in self._templates or self._templates[key]["spec"] != template["spec"]:
+            self._templates[key] = _pod_of(applied, template)
             if key not in self._lives:
                 self._scale(key, 0, time)
         if key in self._lives:
@@ -116,14 +109,12 @@ class _Cluster:
             self.drops["CronJobs whose pods were not tracked"] += 1
         else:
             replicas = (applied.get("spec") or {}).get("parallelism" if kind == "Job" else "replicas")
-            if kind == "DaemonSet":
-                self.table.changes["one pod for a DaemonSet: the nodes are not recorded"] += 1
             self._scale(key, 1 if replicas is None else int(replicas), time)
 
     def delete(self, deleted: Mapping[str, Any], time: int) -> None:
         if _key(deleted) not in self._lives:
             self._scale(_key(deleted), 0, time)
-        self._specs.pop(_key(deleted), None)
+        self._templates.pop(_key(deleted), None)
 
     def _known_life(self, key: str, life: Any) -> None:
         """Parse ``{"Finished": (start, end)}``, ``{"Running": start}``, or an object with start_ts and end_ts."""
@@ -133,24 +124,34 @@ class _Cluster:
         elif "Running" in life:
             start = life["Running"]
         if start is not None:
-            self.table.add(self._specs[key][1], job=key, submit=start, start=start, end=end, **self._queues[key])
+            pod = self._add(key, start)
+            pod.start, pod.end = start, end
+
+    def _add(self, key: str, time: int) -> RecordedPod:
+        pod = self.table.add_pod(self._templates[key], time)
+        pod.job = key
+        return pod
 
     def _scale(self, key: str, replicas: int, time: int) -> None:
         pods = self._pods.setdefault(key, [])
         while len(pods) < replicas:
-            pods.append(self.table.add(self._specs[key][1], job=key, submit=time, **self._queues[key]))
+            pods.append(self._add(key, time))
         for pod in pods[replicas:]:
-            pod.update(start=pod["submit"], end=time, state="killed")
+            pod.start, pod.end, pod.state = pod.submit, time, "killed"
         del pods[replicas:]
 
 
-def _queue_columns(applied: Mapping[str, Any], template: Mapping[str, Any]) -> dict[str, str]:
-    """Return the columns of the Kueue queue that a workload or its pod template names."""
-    labels = {**((template.get("metadata") or {}).get("labels") or {}), **(applied["metadata"].get("labels") or {})}
-    if applied["kind"] in ("Deployment", "ReplicaSet"):
+def _pod_of(applied: Mapping[str, Any], template: Mapping[str, Any]) -> dict[str, Any]:
+    """Build a pod of a workload. It carries the workload's labels for Kueue itself."""
+    meta, kind = applied["metadata"], "ReplicaSet" if applied["kind"] == "Deployment" else applied["kind"]
+    labels = dict((template.get("metadata") or {}).get("labels") or {})
+    labels |= {key: value for key, value in (meta.get("labels") or {}).items() if key in (QUEUE_NAME, PRIORITY_CLASS)}
+    if kind == "ReplicaSet" and QUEUE_NAME in labels:
         labels[MANAGED] = "true"
-    metadata = {"namespace": applied["metadata"].get("namespace"), "labels": labels}
-    return queue_columns(Pod.model_validate({"metadata": metadata}), {})
+    owner = {"apiVersion": applied.get("apiVersion"), "kind": kind, "name": meta["name"], "controller": True}
+    owners = [] if kind == "Pod" else [owner]
+    metadata = {"name": meta["name"], "namespace": meta.get("namespace"), "labels": labels, "ownerReferences": owners}
+    return {"metadata": metadata, "spec": template["spec"]}
 
 
 def _key(found: Mapping[str, Any]) -> str:

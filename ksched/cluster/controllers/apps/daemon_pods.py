@@ -1,4 +1,4 @@
-"""Placement and rolling updates of DaemonSet pods (pkg/controller/daemon/util, update.go)."""
+"""Creation and rolling updates of DaemonSet pods (pkg/controller/daemon/util, update.go)."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.apps.rollout import resolve
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
 from ksched.objects.apis.apps import TEMPLATE_GENERATION, DaemonSet
-from ksched.objects.core.node import Node
-from ksched.objects.core.pod import Affinity, NodeAffinity, Pod, PodSpec, Toleration
-from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.core.pod import Affinity, NodeAffinity, Pod
+from ksched.objects.daemons import daemon_tolerations
 from ksched.objects.machinery.selectors import (
     IN,
     METADATA_NAME,
@@ -21,49 +20,6 @@ from ksched.objects.machinery.selectors import (
 )
 
 _GENERATION_LABEL = "pod-template-generation"
-
-
-def _tolerated(name: str, effect: str) -> Toleration:
-    return Toleration(key=f"node.kubernetes.io/{name}", operator="Exists", effect=effect)
-
-
-_ALWAYS = (
-    _tolerated("not-ready", NO_EXECUTE),
-    _tolerated("unreachable", NO_EXECUTE),
-    _tolerated("disk-pressure", NO_SCHEDULE),
-    _tolerated("memory-pressure", NO_SCHEDULE),
-    _tolerated("pid-pressure", NO_SCHEDULE),
-    _tolerated("unschedulable", NO_SCHEDULE),
-)
-_ON_HOST_NETWORK = _tolerated("network-unavailable", NO_SCHEDULE)
-
-
-def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
-    """Return the template's tolerations plus those of every DaemonSet pod."""
-    found = list(spec.tolerations)
-    for added in (*_ALWAYS, _ON_HOST_NETWORK) if spec.host_network else _ALWAYS:
-        same = [index for index, known in enumerate(found) if known.replaced(toleration_seconds=None) == added]
-        for index in same:
-            found[index] = added
-        if not same:
-            found.append(added)
-    return tuple(found)
-
-
-class Placement:
-    """Node eligibility for a DaemonSet."""
-
-    def __init__(self, daemon_set: DaemonSet) -> None:
-        self._spec = daemon_set.spec.template.spec
-        self._tolerations = tolerations(self._spec)
-
-    def on(self, node: Node) -> tuple[bool, bool]:
-        """Return whether the node should get a pod, and whether an existing pod may stay."""
-        if (self._spec.node_name and self._spec.node_name != node.name) or not self._spec.selects(node):
-            return False, False
-        if find_untolerated(node.spec.taints, self._tolerations, (NO_EXECUTE, NO_SCHEDULE)) is None:
-            return True, True
-        return False, find_untolerated(node.spec.taints, self._tolerations, (NO_EXECUTE,)) is None
 
 
 def new_pod(daemon_set: DaemonSet, digest: str, node: str) -> Pod:
@@ -79,7 +35,7 @@ def unpinned_pod(daemon_set: DaemonSet, digest: str) -> Pod:
     generation = _generation(daemon_set)
     if generation is not None:
         labels[_GENERATION_LABEL] = generation
-    spec = template.spec.replaced(tolerations=tolerations(template.spec))
+    spec = template.spec.replaced(tolerations=daemon_tolerations(template.spec))
     pod = pod_from_template(template, daemon_set, controller_reference(daemon_set), labels=labels)
     return pod.replaced(spec=spec)
 

@@ -8,7 +8,6 @@ from typing import Any
 from ksched.cluster.apiserver.errors import ApiError, modified
 from ksched.cluster.controllers.apps.daemon_pods import (
     DaemonRollout,
-    Placement,
     allows_surge,
     is_updated,
     new_pod,
@@ -24,8 +23,9 @@ from ksched.cluster.controllers.common.workqueue import Steps, call, checked
 from ksched.objects.apis.apps import ControllerRevision, DaemonSet
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
+from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.meta import LabelSelector
-from ksched.objects.wellknown import SUCCEEDED
+from ksched.objects.wellknown import RECORDED, SUCCEEDED
 from ksched.sim.kernel import MINUTE, SECOND
 
 _MAX_BACKOFF = 15 * MINUTE
@@ -58,7 +58,7 @@ class DaemonSetController(Controller):
     def _node_changed(self, node: Node) -> None:
         """Enqueue the DaemonSets that the node affects."""
         for daemon_set in self._sets.list():
-            wanted, may_stay = Placement(daemon_set).on(node)
+            wanted, may_stay = DaemonNodes(daemon_set.spec.template.spec).on(node)
             if any(pod.spec.node_name == node.name for pod in self._pods.of(daemon_set)):
                 if not may_stay or daemon_set.status.number_misscheduled:
                     self._enqueue(daemon_set)
@@ -72,7 +72,7 @@ class DaemonSetController(Controller):
         if not self._written.is_shown(key):
             raise modified("daemonsets.apps", key)
         daemon_set = self._sets.find(key)
-        if daemon_set is None:
+        if daemon_set is None or RECORDED in daemon_set.metadata.annotations:
             self._pods.expectations.forget(key)
             self._written.forget(key)
             return
@@ -107,7 +107,7 @@ class DaemonSetController(Controller):
 
     def _manage(self, daemon_set: DaemonSet, digest: str) -> Any:
         """Create missing pods and delete failed, surplus or misplaced ones."""
-        placement = Placement(daemon_set)
+        placement = DaemonNodes(daemon_set.spec.template.spec)
         by_node = yield from self._by_node(daemon_set)
         nodes, create, delete = self._nodes.list(), [], []
         may_surge = allows_surge(daemon_set)
@@ -167,7 +167,7 @@ class DaemonSetController(Controller):
         strategy = daemon_set.spec.update_strategy
         if strategy is None or strategy.type != "RollingUpdate":
             return
-        placement = Placement(daemon_set)
+        placement = DaemonNodes(daemon_set.spec.template.spec)
         by_node = yield from self._by_node(daemon_set)
         wanted = {node.name for node in self._nodes.list() if placement.on(node)[0]}
         by_node |= {name: [] for name in sorted(wanted - by_node.keys())}
@@ -255,7 +255,7 @@ class DaemonSetController(Controller):
 
     def _counts(self, daemon_set: DaemonSet, digest: str, by_node: dict[str, list[Pod]]) -> dict[str, int]:
         """Return the status' counters; of several pods on a node the oldest counts."""
-        placement, counted, misplaced, desired = Placement(daemon_set), [], 0, 0
+        placement, counted, misplaced, desired = DaemonNodes(daemon_set.spec.template.spec), [], 0, 0
         for node in self._nodes.list():
             wanted, _ = placement.on(node)
             pods = by_node.get(node.name)

@@ -22,6 +22,7 @@ from ksched.objects.apis.apps import ReplicaSet, ReplicationController
 from ksched.objects.core.pod import Pod
 from ksched.objects.machinery.meta import Condition, KubeObject, condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.objects.wellknown import RECORDED
 
 REPLICA_FAILURE = "ReplicaFailure"
 
@@ -46,7 +47,7 @@ class ReplicaSetController(Controller):
     def sync(self, key: str) -> Steps:
         """Reconcile a ReplicaSet's pods and status."""
         replica_set = self._sets.find(key)
-        if replica_set is None:
+        if replica_set is None or RECORDED in replica_set.metadata.annotations:
             self._pods.expectations.forget(key)
             return
         may_act = self._pods.expectations.satisfied(key)

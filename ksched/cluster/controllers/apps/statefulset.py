@@ -28,7 +28,7 @@ from ksched.cluster.controllers.common.workqueue import Steps, call, in_batches,
 from ksched.objects.apis.apps import ControllerRevision, StatefulSet, StatefulSetStatus
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
-from ksched.objects.wellknown import PENDING, RUNNING
+from ksched.objects.wellknown import PENDING, RECORDED, RUNNING
 from ksched.sim.kernel import MILLISECOND
 
 _HASH_LABEL = "controller.kubernetes.io/hash"
@@ -79,7 +79,7 @@ class StatefulSetController(Controller):
         if not self._written.is_shown(key):
             raise modified("statefulsets.apps", key)
         stateful_set = self._sets.find(key)
-        if stateful_set is None:
+        if stateful_set is None or RECORDED in stateful_set.metadata.annotations:
             self._written.forget(key)
             return
         history = yield from self._revisions.of(stateful_set)

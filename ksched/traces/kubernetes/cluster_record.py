@@ -1,0 +1,361 @@
+"""Collect the nodes, pods and other objects of a Kubernetes cluster, and build a trace that keeps their constraints."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from itertools import accumulate
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+
+from ksched.errors import InputError
+from ksched.objects import Node, Pod
+from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
+from ksched.objects.manifests import parse
+from ksched.traces.build import table_of
+from ksched.traces.jobs import from_jobs
+from ksched.traces.jobs.job_rows import UNKNOWN_RUN
+from ksched.traces.jobs.placement import valid_node_name
+from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
+from ksched.traces.kubernetes.inventory import SERVICE_OWNERS, Inventory, export_command
+from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
+from ksched.traces.kubernetes.pod_specs import SpecColumns, kubelet_warnings, queue_columns, spec_columns
+from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
+from ksched.traces.kubernetes.reduction import (
+    CLAIM,
+    Json,
+    at,
+    canonical,
+    dropped_fields,
+    reduced_metadata,
+    reduced_spec,
+)
+from ksched.traces.schema import (
+    CLUSTER_WARNING,
+    EXTENDED,
+    NODE_EVENTS,
+    OBJECTS,
+    POD_FIELD_WARNING,
+    TEMPLATES,
+    WorkloadKind,
+)
+from ksched.traces.trace import Trace, column, valid, with_column
+
+_UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
+_NODE_BOUND = ("DaemonSet", "Node")
+_STORAGE = ("persistentvolumeclaims", "persistentvolumes", "storageclasses", "csinodes")
+
+
+def seconds(time: str | None) -> float:
+    """Convert an RFC 3339 time to Unix seconds; NaN for None."""
+    return datetime.fromisoformat(time).timestamp() if time else float("nan")
+
+
+@dataclass(slots=True)
+class RecordedPod:
+    """One pod. A reader sets the fields from ``submit`` on, in Unix seconds; equal pods share the other fields.
+
+    ``state`` is pending, running, finished, failed or killed. A pod that was deleted before it got a node has an
+    ``end`` and no ``start``. ``job`` replaces the name of its workload.
+    """
+
+    name: str
+    metadata: str
+    spec: Json
+    restarts: bool
+    submit: float
+    start: float | None = None
+    end: float | None = None
+    node: str | None = None
+    state: str | None = None
+    job: str | None = None
+
+
+class ClusterRecord:
+    """What a reader has seen of a cluster. Without nodes, selectors are dropped unless ``keep_selectors``."""
+
+    def __init__(self, *, keep_selectors: bool = False) -> None:
+        self.pods: list[RecordedPod] = []
+        self.objects = Inventory()
+        self.changes: Counter[str] = Counter()
+        self.warnings: dict[str, None] = {}
+        """Notes for the manifest, each with its prefix."""
+        self._keep_selectors = keep_selectors
+        self._specs: dict[str, Json] = {}
+
+    def add_pod(self, manifest: Mapping[str, Any], submit: float, *, pinned: bool = False) -> RecordedPod:
+        """Add a pod, given as JSON data. It is ``pinned`` to its node if it was created with one.
+
+        Raises:
+            InputError: Its spec is malformed.
+        """
+        given, metadata = manifest.get("spec") or {}, reduced_metadata(manifest)
+        spec, node = reduced_spec(given), given.get("nodeName")
+        if at(metadata, "owner.kind") in _NODE_BOUND:
+            spec, node = unpinned(spec), target_node(given)
+        elif pinned and node:
+            spec = only_on(spec, {"key": "metadata.name", "operator": "In", "values": [node]}, "matchFields")
+        if (text := canonical(spec)) not in self._specs:
+            parsed = parse({"apiVersion": "v1", "kind": "Pod", "metadata": {}, "spec": given}, lenient=True)
+            assert isinstance(parsed, Pod)
+            self._specs[text] = spec
+            self.warnings |= dict.fromkeys(POD_FIELD_WARNING + one for one in kubelet_warnings(parsed.spec))
+        self.warnings |= dict.fromkeys(POD_FIELD_WARNING + one for one in dropped_fields(manifest))
+        name, restarts = at(manifest, "metadata.name") or "pod", given.get("restartPolicy") == "Always"
+        pod = RecordedPod(name, sys.intern(canonical(metadata)), self._specs[text], restarts, submit, node=node)
+        self.pods.append(pod)
+        return pod
+
+    def warn(self, text: str) -> None:
+        """Note something about the cluster that every run of the trace repeats."""
+        self.warnings[CLUSTER_WARNING + text] = None
+
+    def trace(
+        self,
+        nodes: Sequence[tuple[Node, Mapping[str, Any]]],
+        *,
+        name: str,
+        manifest: Mapping[str, Any],
+        node_events: Sequence[Mapping[str, Any]] = (),
+    ) -> Trace:
+        """Build the trace.
+
+        Args:
+            nodes: The first state of each node, with the times ``join`` and ``leave`` if it has them. Without nodes,
+                identical ones are proposed.
+            name: The trace's name.
+            manifest: Fields of its manifest.
+            node_events: Rows of that table, with a ``node`` name and a Unix ``time``.
+        """
+        if not self.pods:
+            raise InputError("holds no pods to replay", where=name)
+        if not (nodes or self._keep_selectors):
+            self.warn(f"there are no Nodes, so they are proposed and selectors are left out; run: {export_command()}")
+        return _Builder(self, nodes, drops_selectors=not (nodes or self._keep_selectors)).trace(
+            name, manifest, node_events
+        )
+
+
+class _Builder:
+    """Converts a record to tables, once all its objects are known."""
+
+    def __init__(
+        self, record: ClusterRecord, nodes: Sequence[tuple[Node, Mapping[str, Any]]], *, drops_selectors: bool
+    ) -> None:
+        self._record, self._objects, self._nodes = record, record.objects, nodes
+        self._drops_selectors = drops_selectors
+        self._metadata = {text: json.loads(text) for text in dict.fromkeys(pod.metadata for pod in record.pods)}
+        self._node_labels: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        self._classes = self._objects.priority_classes()
+        self._claims: list[tuple[str, str]] = []
+        self._columns: dict[tuple[int, str, bool], SpecColumns] = {}
+        self._kinds: dict[str, tuple[str, WorkloadKind]] = {}
+        """The Kubernetes kind and the trace's kind, by the name of a workload."""
+        self._pods = [*self._daemons(), *(pod for pod in record.pods if self._owner(pod) not in _NODE_BOUND)]
+
+    def _owner(self, pod: RecordedPod) -> str | None:
+        kind: str | None = at(self._metadata[pod.metadata], "owner.kind")
+        return kind
+
+    # -- workloads --------------------------------------------------------------------------------------------
+
+    def _daemons(self) -> Iterator[RecordedPod]:
+        """Yield a pod for each template of the DaemonSets and static pods, which lasts as long as they did."""
+        groups: defaultdict[tuple[str, str, bool], list[RecordedPod]] = defaultdict(list)
+        for pod in self._record.pods:
+            if (kind := self._owner(pod)) in _NODE_BOUND:
+                meta = self._metadata[pod.metadata]
+                name = pod.name.removesuffix(f"-{pod.node}") if kind == "Node" else meta["owner"]["name"]
+                groups[meta["namespace"], name, kind == "Node"].append(pod)
+        nodes = [node for node, _ in self._nodes]
+        for (namespace, name, is_static), pods in groups.items():
+            pods.sort(key=lambda pod: pod.submit)
+            ends = [pod.end for pod in pods if pod.end is not None]
+            life = {
+                "submit": pods[0].submit,
+                "start": pods[0].submit,
+                "end": max(ends) if len(ends) == len(pods) else None,
+            }
+            owner, placed = self._objects.get("DaemonSet", namespace, name), [(pod.node, pod.spec) for pod in pods]
+            templates = daemon_templates(f"{namespace}/{name}", placed, nodes, owner=owner, is_static=is_static)
+            for number, (spec, example, labels) in enumerate(templates):
+                for node, more in labels.items():
+                    self._node_labels[node] |= more
+                own = f"{name}-{number + 1}" if number else name
+                meta = {**self._metadata[pods[example].metadata], "owner": {"kind": "DaemonSet", "name": own}}
+                self._metadata[text := canonical(meta)] = meta
+                yield replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
+
+    def _job(self, pod: RecordedPod) -> str:
+        """Name a pod's workload, and note its kind."""
+        meta, owner = self._metadata[pod.metadata], self._owner(pod)
+        kind, name = self._objects.workload_of(meta, pod.name)
+        job = pod.job or f"{meta['namespace']}/{name}"
+        if self._kinds.get(job, (kind,))[0] != kind:
+            job = f"{job} ({kind})"
+        is_service = owner in SERVICE_OWNERS or (pod.restarts and pod.state != "finished")
+        role = WorkloadKind.DAEMON if owner == "DaemonSet" else WorkloadKind.SERVICE if is_service else WorkloadKind.JOB
+        self._kinds.setdefault(job, (kind, role))
+        return job
+
+    def _queues(self) -> dict[str, dict[str, str]]:
+        """Return the columns for Kueue, by the text of a pod's metadata."""
+        kinds = ("Job", "Deployment", *SERVICE_OWNERS) if self._objects.has_queues else ()
+        owners = {owner_key(obj): obj for obj in map(parse, self._objects.every(*kinds))}
+        found = {}
+        for text, meta in self._metadata.items():
+            if owners or QUEUE_NAME in meta.get("labels", ()):
+                references = [{**meta["owner"], "controller": True}] if "owner" in meta else []
+                given = {"namespace": meta["namespace"], "labels": meta.get("labels"), "ownerReferences": references}
+                found[text] = queue_columns(Pod.model_validate({"metadata": given}), owners)
+        return found
+
+    def _owners(self) -> Iterator[Json]:
+        """Yield the owners of the services' pods, each with the most replicas that it had at a time."""
+        groups: defaultdict[tuple[str, str, str], list[RecordedPod]] = defaultdict(list)
+        for pod in self._pods:
+            if (kind := self._owner(pod)) in SERVICE_OWNERS:
+                meta = self._metadata[pod.metadata]
+                groups[kind, meta["namespace"], meta["owner"]["name"]].append(pod)
+        for key, pods in groups.items():
+            steps = sorted([(pod.submit, 1) for pod in pods] + [(pod.end, -1) for pod in pods if pod.end is not None])
+            labels = [self._metadata[text].get("labels", {}) for text in dict.fromkeys(pod.metadata for pod in pods)]
+            if owner := self._objects.owner(*key, labels, max(accumulate(step for _, step in steps))):
+                yield owner
+
+    # -- specs ------------------------------------------------------------------------------------------------
+
+    def _spec(self, pod: RecordedPod) -> SpecColumns:
+        meta, spec = self._metadata[pod.metadata], pod.spec
+        reads_metadata = "volumes" in spec or "affinity" in spec or "topologySpreadConstraints" in spec
+        key = id(spec), pod.metadata if reads_metadata else "", "volumes" in spec and pod.node is None
+        if key not in self._columns:
+            volumes = [one for one in spec.get("volumes", ()) if self._is_known(pod, one)]
+            if "priority" not in spec and spec.get("priorityClassName") and not self._classes:
+                self._lacks("PriorityClasses", "pods without a priority have the lowest", "priorityclasses")
+            columns = spec_columns({**spec, "volumes": volumes}, meta.get("labels", {}), self._classes)
+            if '"namespaceSelector":{"' in (columns.template or "") and not self._objects.every("Namespace"):
+                self._lacks("Namespaces", "a namespaceSelector sees only their names", "namespaces")
+            self._columns[key] = columns._replace(template=None) if self._drops_selectors else columns
+        return self._columns[key]
+
+    def _is_known(self, pod: RecordedPod, volume: Json) -> bool:
+        """Return whether the record has what decides where a volume can be used, and note its claim if so."""
+        if CLAIM not in volume:
+            return True
+        namespace, claim = self._metadata[pod.metadata]["namespace"], volume[CLAIM].get("claimName", "")
+        if missing := self._objects.missing_storage(namespace, claim, is_pending=pod.node is None):
+            self._lacks(missing, "pods are placed without the zones of their volumes", *_STORAGE)
+            return False
+        self._claims.append((namespace, claim))
+        return True
+
+    def _lacks(self, kinds: str, effect: str, *resources: str) -> None:
+        self._record.warn(f"{kinds} are missing, so {effect}; use `ksched snapshot`, or: {export_command(*resources)}")
+
+    # -- tables -----------------------------------------------------------------------------------------------
+
+    def trace(self, name: str, manifest: Mapping[str, Any], node_events: Sequence[Mapping[str, Any]]) -> Trace:
+        specs = list(map(self._spec, self._pods))
+        nodes = pd.DataFrame([{**node_sizes(node), **life} for node, life in self._nodes])
+        trace = from_jobs(
+            self._job_table(specs),
+            nodes.dropna(axis="columns", how="all") if self._nodes else None,
+            name=name,
+            units=_UNITS,
+            node_units=_UNITS if self._nodes else None,
+            manifest={"columns": {}, **manifest, "changes": {**manifest.get("changes", {}), **self._record.changes}},
+        )
+        tables = trace.tables()
+        tables |= self._pod_tables(tables["pods"], specs)
+        tables["workloads"] = self._workloads(tables["workloads"])
+        if self._nodes:
+            tables["nodes"] = self._node_table(tables["nodes"], specs)
+        if node_events:
+            tables["node_events"] = _event_table(node_events, trace)
+        namespaces = (meta["namespace"] for meta in self._metadata.values())
+        objects = [*self._objects.needed(namespaces, self._claims), *self._owners()]
+        if any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
+            self._lacks("CSINodes", "a node can attach any number of volumes", *_STORAGE)
+        columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
+        tables["objects"] = table_of(OBJECTS, columns)
+        changes = {reason: count for reason, count in trace.manifest.changes.items() if reason != UNKNOWN_RUN}
+        facts = {"notes": (*trace.manifest.notes, *self._record.warnings), "changes": changes}
+        return Trace.from_tables(trace.manifest.model_copy(update=facts), tables, trace.where)
+
+    def _job_table(self, specs: Sequence[SpecColumns]) -> pd.DataFrame:
+        pods, queues = self._pods, self._queues()
+        columns: dict[str, list[Any]] = {"job": list(map(self._job, pods))}
+        columns |= {name: [getattr(pod, name) for pod in pods] for name in ("submit", "start", "end", "state")}
+        columns["node"] = [pod.node if pod.start is not None else None for pod in pods]
+        columns["tenant"] = [self._metadata[pod.metadata]["namespace"] for pod in pods]
+        columns |= {name: [spec.requests[name] for spec in specs] for name in specs[0].requests}
+        columns["priority"] = [spec.priority for spec in specs]
+        columns |= {name: [queues.get(pod.metadata, {}).get(name) for pod in pods] for name in ("queue", "labels")}
+        jobs = pd.DataFrame(columns).dropna(axis="columns", how="all")
+        if "labels" in jobs:  # the other pods need no quota, although they have a tenant
+            jobs["labels"] = jobs["labels"].fillna(f"{SOURCE_NAMESPACE}=" + jobs["tenant"])
+        return jobs.assign(task=jobs.groupby("job").cumcount())
+
+    def _pod_tables(self, pods: pa.Table, specs: Sequence[SpecColumns]) -> dict[str, pa.Table]:
+        rows = column(pods, "pod_id")
+        templates = {
+            text: number for number, text in enumerate(dict.fromkeys(filter(None, (s.template for s in specs))))
+        }
+        for name, values in (
+            ("name", pa.array([pod.name for pod in self._pods])),
+            ("metadata", pa.array([pod.metadata for pod in self._pods]).dictionary_encode()),
+            ("containers", pa.array([spec.containers for spec in specs]).dictionary_encode()),
+            ("priority", pa.array([spec.priority for spec in specs], pa.int32())),
+            ("extended", pa.array([spec.extended for spec in specs], EXTENDED)),
+            ("spec_ref", pa.array([templates.get(spec.template or "") for spec in specs], pa.int32())),
+        ):
+            pods = with_column(pods, name, values.take(rows))
+        never_ran = np.array([pod.state == "pending" for pod in self._pods])[rows]
+        pods = with_column(pods, "run_us", pa.array(column(pods, "run_us"), mask=never_ran | ~valid(pods, "run_us")))
+        return {
+            "pods": pods,
+            "templates": table_of(TEMPLATES, {"spec_ref": range(len(templates)), "spec": [*templates]}),
+        }
+
+    def _workloads(self, workloads: pa.Table) -> pa.Table:
+        kinds = [self._kinds[name] for name in workloads["name"].to_pylist()]
+        texts = zip(workloads["source_meta"].to_pylist(), kinds, strict=True)
+        meta = [canonical({**json.loads(text or "{}"), KUBERNETES_KIND: kind}) for text, (kind, _) in texts]
+        return with_column(with_column(workloads, "kind", [role.value for _, role in kinds]), "source_meta", meta)
+
+    def _node_table(self, nodes: pa.Table, specs: Sequence[SpecColumns]) -> pa.Table:
+        by_name = {valid_node_name(node.name): node for node, _ in self._nodes}
+        images = set()
+        for parts in map(json.loads, {spec.containers for spec in specs}):
+            images |= {one["image"] for field in ("containers", "initContainers") for one in parts.get(field, ())}
+        images |= {f"{image}:latest" for image in images}
+        rows = []
+        for node in map(by_name.__getitem__, nodes["name"].to_pylist()):
+            labelled = node.replaced(
+                metadata=node.metadata.replaced(labels=node.metadata.labels | self._node_labels[node.name])
+            )
+            csi_node = self._objects.get("CSINode", "", node.name) if self._claims else None
+            rows.append({**node_extras(labelled), "details": node_details(node, images, csi_node)})
+        for name in rows[0]:
+            nodes = with_column(nodes, name, [row[name] for row in rows])
+        return nodes
+
+
+def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:
+    """Convert events with a ``node`` name and a Unix ``time`` to the table ``node_events``."""
+    number = {name: row for row, name in enumerate(trace.nodes["name"].to_pylist())}
+    zero = trace.manifest.epoch_unix_us or 0
+    rows = [
+        {**event, "t": max(round(event["time"] * 1e6) - zero, 0), "node_id": number[event["node"]], "synthetic": False}
+        for event in events
+        if event["node"] in number
+    ]
+    return table_of(NODE_EVENTS, {field.name: [row.get(field.name) for row in rows] for field in NODE_EVENTS.columns})

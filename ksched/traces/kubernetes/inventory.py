@@ -1,0 +1,149 @@
+"""Collect the objects that the scheduler reads beside nodes and pods, and choose those that a trace needs."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import reduce
+from typing import Any
+
+from ksched.objects import PriorityClass
+from ksched.objects.kueue_labels import QUEUE_NAME
+from ksched.objects.wellknown import RECORDED, TEMPLATE_HASH_LABEL
+from ksched.traces.kubernetes.reduction import KINDS, Json, at, controller_of, namespace_of, reduced_object
+
+SERVICE_OWNERS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "ReplicationController": "v1"}
+"""The controllers whose pods run until they are deleted and are spread by default, with their API versions."""
+_CLUSTER_SCOPED = ("Namespace", "PriorityClass", "PersistentVolume", "StorageClass", "CSINode", "CSIDriver")
+_PER_POD_LABELS = ("controller-revision-hash", "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
+
+
+def export_command(*resources: str) -> str:
+    """Return the command that writes a dump with these resources beside nodes and pods."""
+    return f"kubectl get {','.join(('nodes', 'pods', *resources))} -A -o json > cluster.json"
+
+
+def recorded_uid(kind: str, namespace: str, name: str) -> str:
+    """Return the uid that an owner has in a replay."""
+    return f"recorded/{kind}/{namespace}/{name}"
+
+
+def recorded_owner(kind: str, namespace: str, name: str, selector: Json, labels: Mapping[str, str]) -> Json:
+    """Build a workload that only gives its pods an owner: see :data:`ksched.objects.wellknown.RECORDED`."""
+    meta = {"name": name, "namespace": namespace, "uid": recorded_uid(kind, namespace, name)}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "workload"}]}}
+    return {
+        "apiVersion": SERVICE_OWNERS.get(kind, "apps/v1"),
+        "kind": kind,
+        "metadata": {**meta, "annotations": {RECORDED: "true"}},
+        "spec": {"selector": selector, "template": template},
+    }
+
+
+class Inventory:
+    """The latest state of each object, reduced."""
+
+    def __init__(self) -> None:
+        self._objects: defaultdict[str, dict[tuple[str, str], Json]] = defaultdict(dict)
+        self.has_queues = False
+        """Whether a workload names a queue of Kueue."""
+
+    def add(self, manifest: Mapping[str, Any]) -> None:
+        """Add or replace an object. Kinds that no import reads are ignored."""
+        kind, has_queue = manifest.get("kind"), QUEUE_NAME in (at(manifest, "metadata.labels") or ())
+        if kind not in KINDS or (kind in ("Job", "Deployment") and not has_queue):
+            return
+        self.has_queues |= has_queue
+        key = "" if kind in _CLUSTER_SCOPED else namespace_of(manifest), at(manifest, "metadata.name") or ""
+        if at(manifest, "status.phase") not in ("Released", "Lost") or key not in self._objects[kind]:
+            self._objects[kind][key] = reduced_object(manifest)
+
+    def get(self, kind: str, namespace: str, name: str) -> Json | None:
+        """Return an object; ``namespace`` is "" for a cluster-scoped kind."""
+        return self._objects[kind].get((namespace, name))
+
+    def every(self, *kinds: str) -> list[Json]:
+        """List the objects of these kinds."""
+        return [obj for kind in kinds for obj in self._objects[kind].values()]
+
+    def priority_classes(self) -> list[PriorityClass]:
+        """Parse the PriorityClasses."""
+        return [PriorityClass.model_validate(obj) for obj in self.every("PriorityClass")]
+
+    def workload_of(self, metadata: Mapping[str, Any], pod: str) -> tuple[str, str]:
+        """Return the kind and name of what a user created to get this pod: a Deployment, not its ReplicaSet."""
+        owner = metadata.get("owner")
+        if owner is None:
+            return "Pod", pod
+        kind, name = owner.get("kind", ""), owner.get("name", "")
+        if kind == "ReplicaSet":
+            above = controller_of(self.get(kind, metadata["namespace"], name) or {})
+            suffix = f"-{metadata.get('labels', {}).get(TEMPLATE_HASH_LABEL)}"
+            if above is not None:
+                return above["kind"], above["name"]
+            if name.endswith(suffix):
+                return "Deployment", name.removesuffix(suffix)
+        return kind, name
+
+    def owner(
+        self, kind: str, namespace: str, name: str, labels: Sequence[Mapping[str, str]], size: int
+    ) -> Json | None:
+        """Build the owner of pods with these labels. If it is not known, it selects the labels that they share."""
+        shared = dict(reduce(lambda left, more: left & more.items(), labels[1:], {*labels[0].items()}))
+        shared = {key: shared[key] for key in sorted(shared) if key not in _PER_POD_LABELS}
+        inferred = shared if kind == "ReplicationController" else {"matchLabels": shared}
+        selector = at(self.get(kind, namespace, name), "spec.selector") or (inferred if shared else None)
+        if selector is None:
+            return None
+        required = selector if kind == "ReplicationController" else selector.get("matchLabels") or {}
+        owner = recorded_owner(kind, namespace, name, selector, {**labels[0], **required})
+        owner["spec"]["replicas"] = size
+        return owner
+
+    def missing_storage(self, namespace: str, claim: str, *, is_pending: bool) -> str | None:
+        """Name the kind that is absent and decides where a claim can be used, if there is one.
+
+        The claim of a pod that ``is_pending`` may not exist in the cluster either.
+        """
+        found = self.get("PersistentVolumeClaim", namespace, claim)
+        if found is None:
+            return None if is_pending and self._objects["PersistentVolumeClaim"] else "PersistentVolumeClaims"
+        if volume := at(found, "spec.volumeName"):
+            return None if self.get("PersistentVolume", "", volume) else "PersistentVolumes"
+        return None if self._objects["StorageClass"] else "StorageClasses"
+
+    def needed(self, namespaces: Iterable[str], claims: Iterable[tuple[str, str]]) -> Iterator[Json]:
+        """Yield the objects, other than owners, that affect the pods of these namespaces, which use these claims."""
+        used = dict.fromkeys(namespaces)
+        for name in used:
+            yield self.get("Namespace", "", name) or {
+                "apiVersion": "v1",
+                "kind": "Namespace",
+                "metadata": {"name": name},
+            }
+        for service in self.every("Service"):
+            if namespace_of(service) in used and at(service, "spec.selector"):
+                yield {**_unowned(service), "spec": {**service["spec"], "clusterIP": "None"}}
+        yield from (_unowned(budget) for budget in self.every("PodDisruptionBudget") if namespace_of(budget) in used)
+        found = [claim for key in dict.fromkeys(claims) if (claim := self.get("PersistentVolumeClaim", *key))]
+        bound = {at(claim, "spec.volumeName") for claim in found}
+        if found:
+            yield from map(_unowned, self.every("StorageClass", "CSIDriver"))
+        if None in bound:
+            yield from ({**_unowned(one), "metadata": _in_default(one)} for one in self.every("CSIStorageCapacity"))
+        for volume in self.every("PersistentVolume"):
+            if volume["metadata"]["name"] in bound:
+                yield _unowned(volume)
+            elif None in bound and at(volume, "status.phase") in (None, "Pending", "Available"):
+                yield {**_unowned(volume), "status": {"phase": "Available"}}
+        yield from map(_unowned, found)
+
+
+def _unowned(obj: Json) -> Json:
+    """Drop the owner, which a replay lacks: the garbage collector would delete the object."""
+    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if key != "ownerReferences"}}
+
+
+def _in_default(obj: Json) -> Json:
+    """Return metadata that puts an object into the namespace default, as its own may have no pod."""
+    return {"name": f"{namespace_of(obj)}.{obj['metadata']['name']}", "namespace": "default"}

@@ -1,0 +1,180 @@
+"""Rebuild the objects of a Kubernetes cluster from a trace: pods' metadata, DaemonSets, and the table ``objects``."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.errors import InputError
+from ksched.objects import DaemonSet, KubeObject, Node, OwnerReference, Pod, allocatable_amounts, pod_requests
+from ksched.objects.daemons import DaemonNodes, daemon_tolerations
+from ksched.objects.manifests import parse
+from ksched.objects.resources import PODS
+from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
+from ksched.traces.kubernetes.inventory import SERVICE_OWNERS, recorded_owner, recorded_uid
+from ksched.traces.specs import object_name, shapes_of
+from ksched.traces.times import daemon_rows, first_submission
+from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
+
+KUBERNETES_KIND = "kubernetes_kind"
+"""The key in ``workloads.source_meta`` of the kind that a workload had in its cluster."""
+
+
+def is_cluster(trace: Trace) -> bool:
+    """Return whether a trace has the pods of a Kubernetes cluster, with their metadata."""
+    return bool(trace.pods["metadata"].null_count < trace.pods.num_rows)
+
+
+def is_cluster_snapshot(trace: Trace) -> bool:
+    """Return whether a trace is such a cluster at one moment."""
+    return trace.manifest.replay_mode == "snapshot" and is_cluster(trace)
+
+
+def workload_titles(trace: Trace) -> list[str]:
+    """Name each workload for a message: ``Deployment shop/web``."""
+    rows = trace.workloads.select(["workload_id", "name", "source_meta"]).to_pylist()
+    kinds = (json.loads(row["source_meta"] or "{}").get(KUBERNETES_KIND, "job") for row in rows)
+    return [
+        f"{kind} {(row['name'] or str(row['workload_id'])).removesuffix(f' ({kind})')}"
+        for kind, row in zip(kinds, rows, strict=True)
+    ]
+
+
+@per_trace
+def recorded_objects(trace: Trace) -> tuple[KubeObject, ...]:
+    """Parse the table ``objects``."""
+    table = trace.table("objects")
+    texts = table["manifest"].to_pylist() if table is not None else []
+    places = (f"{trace.where}: objects, row {row + 1}" for row in range(len(texts)))
+    return tuple(parse(_json(text, at), where=at, lenient=True) for text, at in zip(texts, places, strict=True))
+
+
+def _json(text: str, where: str) -> dict[str, Any]:
+    try:
+        return dict(json.loads(text))
+    except (ValueError, TypeError) as error:
+        raise InputError(f"not a JSON object: {error}", where=where) from None
+
+
+class Origin(NamedTuple):
+    """What a pod was in its cluster. ``owners`` has its controller, unless that ends with the pod as a Job does."""
+
+    namespace: str
+    labels: dict[str, str]
+    annotations: dict[str, str]
+    owners: tuple[OwnerReference, ...]
+
+
+class Origins:
+    """The origins of a trace's pods. ``code`` int[pods] is equal for equal ones, and -1 for pods without."""
+
+    def __init__(self, trace: Trace) -> None:
+        encoded = trace.pods["metadata"].cast(pa.utf8()).combine_chunks().dictionary_encode()
+        self.code: Array = pc.fill_null(encoded.indices, -1).to_numpy(zero_copy_only=False)
+        self._texts, self._where = encoded.dictionary, f"{trace.where}: pods, column metadata"
+        self._parsed: dict[int, Origin] = {}
+        table = trace.table("objects")
+        owners = [] if table is None else table.filter(pc.is_in(table["kind"], pa.array(SERVICE_OWNERS)))["manifest"]
+        self._stored = {json.loads(text.as_py())["metadata"].get("uid") for text in owners}
+
+    def of(self, row: int) -> Origin | None:
+        """Return the origin of a row of ``pods``."""
+        code = self.code.item(row)
+        if code >= 0 and code not in self._parsed:
+            meta = _json(self._texts[code].as_py(), self._where)
+            namespace, owner = meta.get("namespace", DEFAULT_NAMESPACE), meta.get("owner", {})
+            kind = owner.get("kind")
+            uid = recorded_uid(kind, namespace, owner.get("name"))
+            is_kept = uid in self._stored if kind in SERVICE_OWNERS else kind not in (None, "Job", "Deployment")
+            reference = {"apiVersion": SERVICE_OWNERS.get(kind, "apps/v1"), **owner, "uid": uid, "controller": True}
+            owners = (OwnerReference.model_validate(reference),) if is_kept else ()
+            self._parsed[code] = Origin(namespace, meta.get("labels", {}), meta.get("annotations", {}), owners)
+        return self._parsed.get(code)
+
+
+@per_trace
+def origins_of(trace: Trace) -> Origins:
+    """Return the cached origins of a trace's pods."""
+    return Origins(trace)
+
+
+class Daemon(NamedTuple):
+    """A DaemonSet of a trace, its row of ``pods``, and when it is created and deleted (ns of a timed replay)."""
+
+    daemon_set: DaemonSet
+    row: int
+    workload: str
+    begin_ns: int
+    end_ns: int | None
+
+
+def daemons(trace: Trace, *, claims: bool = False) -> list[Daemon]:
+    """Build the DaemonSets of a trace."""
+    rows = np.flatnonzero(daemon_rows(trace))
+    if not len(rows):
+        return []
+    shapes, origins, zero = shapes_of(trace), origins_of(trace), first_submission(trace)
+    workloads = trace.workloads.take(workload_rows(trace)[rows]).select(["name", "workload_id"]).to_pylist()
+    pods = trace.pods.take(rows).select(["t_submit", "t_end"]).to_pylist()
+    found, taken = [], set[tuple[str, str]]()
+    for row, workload, pod in zip(rows.tolist(), workloads, pods, strict=True):
+        own = object_name(workload["name"], workload["workload_id"])
+        namespace, labels, annotations, owners = origins.of(row) or Origin(DEFAULT_NAMESPACE, {}, {}, ())
+        name = owners[0].name if owners and owners[0].name and (namespace, owners[0].name) not in taken else own
+        taken.add((namespace, name))
+        selected = {WORKLOAD_ANNOTATION: own}
+        spec = shapes.spec(shapes.code.item(row), "Always", claims=claims)
+        template = {"metadata": {"labels": labels | selected, "annotations": annotations}, "spec": spec}
+        body = {"selector": {"matchLabels": selected}, "template": template}
+        daemon_set = DaemonSet.model_validate({"metadata": {"name": name, "namespace": namespace}, "spec": body})
+        end = None if pod["t_end"] is None else (pod["t_end"] - zero) * 1000
+        found.append(Daemon(daemon_set, row, own, (pod["t_submit"] - zero) * 1000, end))
+    return found
+
+
+def idle_owner(daemon: Daemon) -> KubeObject:
+    """Build the DaemonSet that owns :func:`daemon_pods` in a replay without time. Its controller does nothing."""
+    selector = daemon.daemon_set.spec.selector
+    assert selector is not None
+    place = daemon.daemon_set.namespace, daemon.daemon_set.name
+    return parse(recorded_owner("DaemonSet", *place, selector.to_dict(), selector.match_labels))
+
+
+def daemon_pods(daemons: Sequence[Daemon], nodes: Sequence[Node]) -> Iterator[tuple[Daemon, Node, Pod | None]]:
+    """Yield the pod that each DaemonSet has on each node that it selects; None if its requests do not fit there."""
+    free = [Counter(allocatable_amounts(node.status)) for node in nodes] if daemons else []
+    for daemon in daemons:
+        owner, template = daemon.daemon_set, daemon.daemon_set.spec.template
+        eligible, spec = (
+            DaemonNodes(template.spec),
+            template.spec.replaced(tolerations=daemon_tolerations(template.spec)),
+        )
+        asked, uid = {**pod_requests(spec), PODS: 1}, recorded_uid(owner.KIND, owner.namespace, owner.name)
+        reference = {"apiVersion": "apps/v1", "kind": owner.KIND, "name": owner.name, "uid": uid, "controller": True}
+        meta = {"namespace": owner.namespace, "labels": template.metadata.labels, "ownerReferences": [reference]}
+        blank = Pod.model_validate({"metadata": {**meta, "name": owner.name, "annotations": {}}, "spec": spec})
+        for number, (node, left) in enumerate(zip(nodes, free, strict=True)):
+            if not eligible.on(node)[0]:
+                continue
+            if any(amount > left[name] for name, amount in asked.items()):
+                yield daemon, node, None
+                continue
+            left.subtract(asked)
+            annotations = {WORKLOAD_ANNOTATION: daemon.workload, COMPLETION_INDEX: str(number)}
+            metadata = blank.metadata.replaced(name=f"{owner.name}-{node.name}"[:253], annotations=annotations)
+            yield daemon, node, blank.replaced(metadata=metadata, spec=spec.replaced(node_name=node.name))
+
+
+def pods_per_row(trace: Trace, nodes: Sequence[Node]) -> Array:
+    """Count the pods that each row of ``pods`` stands for on these nodes: more than one only for a DaemonSet."""
+    counts = (~daemon_rows(trace)).astype(column(trace.pods, "t_submit").dtype)
+    for daemon in daemons(trace):
+        eligible = DaemonNodes(daemon.daemon_set.spec.template.spec)
+        counts[daemon.row] = sum(eligible.on(node)[0] for node in nodes)
+    return counts

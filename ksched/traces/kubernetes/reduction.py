@@ -1,0 +1,176 @@
+"""Reduce the manifests of Kubernetes objects to the fields that scheduling depends on.
+
+Environments, commands, addresses and references to secrets never reach a trace.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from ksched.objects.core.volume_claims import BIND_COMPLETED
+from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
+
+Json = dict[str, Any]
+CLAIM = "persistentVolumeClaim"
+CONTAINER_FIELDS = ("containers", "initContainers", "overhead", "resources")
+"""The fields of a spec that go into the column ``containers``. The others go into a template."""
+_SPEC_FIELDS = (
+    *("nodeSelector", "tolerations", "affinity", "topologySpreadConstraints", "overhead", "resources"),
+    *("priority", "priorityClassName", "preemptionPolicy", "hostNetwork"),
+)
+_VOLUME_SOURCES = (
+    *(CLAIM, "awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "image", "iscsi"),
+    *("portworxVolume", "rbd", "vsphereVolume"),
+)
+_POD_ANNOTATIONS = (
+    "cluster-autoscaler.kubernetes.io/safe-to-evict",
+    "descheduler.alpha.kubernetes.io/evict",
+    "karpenter.sh/do-not-disrupt",
+)
+_OBJECT_FIELDS = {
+    "Namespace": (),
+    "PriorityClass": ("value", "globalDefault", "preemptionPolicy"),
+    "Service": ("spec.selector",),
+    "ReplicaSet": ("spec.selector",),
+    "StatefulSet": ("spec.selector",),
+    "ReplicationController": ("spec.selector",),
+    "DaemonSet": ("spec.selector", "spec.template.spec.affinity"),
+    "Deployment": (),
+    "Job": (),
+    "PodDisruptionBudget": ("spec", "status.disruptionsAllowed"),
+    "PersistentVolumeClaim": (
+        *("spec.accessModes", "spec.resources", "spec.selector", "spec.storageClassName", "spec.volumeMode"),
+        "spec.volumeName",
+    ),
+    "PersistentVolume": ("spec", "status.phase"),
+    "StorageClass": ("provisioner", "volumeBindingMode", "allowedTopologies"),
+    "CSINode": ("spec.drivers",),
+    "CSIDriver": ("spec.attachRequired", "spec.storageCapacity", "spec.preventPodSchedulingIfMissing"),
+    "CSIStorageCapacity": ("storageClassName", "nodeTopology", "capacity", "maximumVolumeSize"),
+}
+KINDS = frozenset(_OBJECT_FIELDS)
+"""The kinds beside nodes and pods that an import reads."""
+_OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")
+
+
+def canonical(value: Any) -> str:
+    """Serialize to JSON that is equal for equal values."""
+    return json.dumps(value, sort_keys=True, separators=(",", ":"))
+
+
+def picked(source: Mapping[str, Any] | None, names: Iterable[str]) -> Json:
+    """Return the fields with these names that are set and not empty."""
+    return {name: source[name] for name in names if source and source.get(name) not in (None, "", [], (), {})}
+
+
+def at(source: Any, path: str) -> Any:
+    """Look up a dotted path; return None if a step is missing."""
+    for step in path.split("."):
+        source = source.get(step) if isinstance(source, Mapping) else None
+    return source
+
+
+def namespace_of(manifest: Mapping[str, Any]) -> str:
+    """Return the namespace of an object of a namespaced kind."""
+    return str(at(manifest, "metadata.namespace") or DEFAULT_NAMESPACE)
+
+
+def controller_of(manifest: Mapping[str, Any]) -> Json | None:
+    """Return the apiVersion, kind and name of an object's controller. That of a static pod is its node."""
+    for reference in at(manifest, "metadata.ownerReferences") or ():
+        if reference.get("controller"):
+            return picked(reference, ("apiVersion", "kind", "name"))
+    if MIRROR_POD in (at(manifest, "metadata.annotations") or ()):
+        return {"apiVersion": "v1", "kind": "Node", "name": at(manifest, "spec.nodeName") or ""}
+    return None
+
+
+def reduced_metadata(pod: Mapping[str, Any]) -> Json:
+    """Return the value of the column ``metadata`` for a pod."""
+    meta = pod.get("metadata") or {}
+    labels = {key: value for key, value in (meta.get("labels") or {}).items() if key != POD_GROUP_LABEL}
+    annotations = picked(meta.get("annotations"), _POD_ANNOTATIONS)
+    found = {"namespace": namespace_of(pod), "labels": labels, "annotations": annotations, "owner": controller_of(pod)}
+    return picked(found, found)
+
+
+def reduced_spec(spec: Mapping[str, Any]) -> Json:
+    """Keep a pod's placement constraints, the volumes that restrict it, and the requests of its containers."""
+    kept = picked(spec, _SPEC_FIELDS)
+    for field in ("containers", "initContainers"):
+        kept[field] = [_container(one, spec, f"{field[0]}{i}") for i, one in enumerate(spec.get(field) or ())]
+    volumes = [_without_secrets(picked(volume, _VOLUME_SOURCES)) for volume in spec.get("volumes") or ()]
+    kept["volumes"] = [{"name": f"v{number}", **source} for number, source in enumerate(filter(None, volumes))]
+    return picked(kept, kept)
+
+
+def _container(container: Mapping[str, Any], spec: Mapping[str, Any], name: str) -> Json:
+    ports = [port for port in container.get("ports") or () if port.get("hostPort") or spec.get("hostNetwork")]
+    more = {
+        "resources": picked(container.get("resources"), ("requests", "limits")),
+        "ports": [picked(port, ("containerPort", "hostIP", "hostPort", "protocol")) for port in ports],
+    }
+    own = picked(container, ("name", "image", "restartPolicy", "restartPolicyRules"))
+    return {"name": name, "image": "unknown", **own, **picked(more, more)}
+
+
+def _without_secrets(value: Any) -> Any:
+    if not isinstance(value, Mapping):
+        return value
+    private = ("chapAuthDiscovery", "chapAuthSession", "volumeAttributes")
+    return {k: _without_secrets(v) for k, v in value.items() if not k.endswith("ecretRef") and k not in private}
+
+
+def dropped_fields(pod: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a warning for each field of a pod that kube-scheduler acts on and a trace does not keep."""
+    spec = pod.get("spec") or {}
+    if spec.get("resourceClaims"):
+        yield "resource claims are left out: pods are placed without their devices"
+    if any(volume.get("ephemeral") for volume in spec.get("volumes") or ()):
+        yield "ephemeral volumes are left out: they count against no limit of a node"
+    if spec.get("schedulingGates"):
+        yield "scheduling gates are left out: gated pods ask for a node at once"
+    if (name := spec.get("schedulerName") or DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
+        yield f"schedulerName {name} is left out: the policy under test places these pods too"
+    if spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in (at(pod, "metadata.labels") or ()):
+        yield "pod groups are left out: their members are scheduled one by one"
+
+
+def reduced_object(manifest: Mapping[str, Any]) -> Json:
+    """Reduce an object of one of :data:`KINDS`."""
+    meta, kind = manifest.get("metadata") or {}, manifest["kind"]
+    more = {"annotations": picked(meta.get("annotations"), _OBJECT_ANNOTATIONS)}
+    kept = {**picked(manifest, ("apiVersion", "kind")), "metadata": picked(meta, ("name", "namespace", "labels"))}
+    if owner := controller_of(manifest):
+        kept["metadata"]["ownerReferences"] = [{**owner, "controller": True}]
+    for path in _OBJECT_FIELDS[kind]:
+        if (value := at(manifest, path)) is not None:
+            *parents, last = path.split(".")
+            target = kept
+            for parent in parents:
+                target = target.setdefault(parent, {})
+            target[last] = _without_secrets(value) if kind == "PersistentVolume" else value
+    if kind == "PersistentVolumeClaim" and at(kept, "spec.volumeName"):
+        more["annotations"][BIND_COMPLETED] = "yes"
+        kept["status"] = {"phase": "Bound"}
+    if claim := at(kept, "spec.claimRef"):  # a replay gives the claim another uid
+        kept["spec"]["claimRef"] = picked(claim, ("kind", "namespace", "name"))
+    kept["metadata"] |= picked(more, more)
+    return kept
+
+
+def selected_labels(value: Any) -> Iterator[tuple[str, str | None]]:
+    """Yield the node labels that a spec or a volume selects or avoids, as key and value; None stands for any value."""
+    if isinstance(value, list):
+        for item in value:
+            yield from selected_labels(item)
+    elif isinstance(value, Mapping):
+        yield from (value.get("nodeSelector") or {}).items()
+        for need in (*value.get("matchExpressions", ()), *value.get("matchFields", ())):
+            yield from ((need["key"], one) for one in need.get("values") or [None])
+        for key in ("spec", "affinity", "nodeAffinity", "required", "nodeSelectorTerms"):
+            yield from selected_labels(value.get(key))
+        yield from selected_labels(value.get("requiredDuringSchedulingIgnoredDuringExecution"))
