@@ -5,6 +5,8 @@ in (leader election, profiling) are accepted and have no effect here.
 """
 
 import math
+import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 from urllib.parse import urlsplit
@@ -15,13 +17,14 @@ from pydantic.alias_generators import to_snake
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
-from ksched.documents import Document, described, load_documents, read_document, validated
+from ksched.documents import Document, described, load_documents, read_documents, validated
 from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
 KIND = "KubeSchedulerConfiguration"
 _MIN_QPS = 0.01
+_DECLARES_KIND = re.compile(rf"""^[^#\n]*\bkind["']?\s*:\s*["']?{KIND}""", re.MULTILINE)
 
 
 class PluginEntry(CamelOptions):
@@ -262,10 +265,58 @@ def parse(document: Document) -> ConfigurationSpec:
 
 
 def read(path: Path) -> Document:
-    """Return the one document of a configuration file, or the configuration in a ConfigMap, where clusters keep it."""
-    document = read_document(path, "scheduler configuration")
-    if isinstance(document.data, dict) and document.data.get("kind") == "ConfigMap":
-        for name, text in (document.data.get("data") or {}).items():
-            if isinstance(text, str) and KIND in text:
-                return load_documents(text, f"{path}: {name}")[0]
-    return document
+    """Return the one configuration of a file, which may be in a ConfigMap and among other manifests."""
+    documents = read_documents(path, "scheduler configuration")
+    malformed: list[InputError] = []
+    found = [(document, one) for document in documents for one in _configurations(document, malformed)]
+    if len(found) > 1:
+        listed = "; ".join(_summary(*pair) for pair in found)
+        raise InputError(
+            f"expected one scheduler configuration, found {len(found)}: {listed}",
+            where=str(path),
+            hint="copy the one to use into a file of its own",
+        )
+    if found:
+        return found[0][1]
+    if malformed:
+        raise malformed[0]
+    if len(documents) > 1:
+        raise InputError(
+            f"expected one scheduler configuration, found {len(documents)} documents and none of kind {KIND}",
+            where=documents[1].place(),
+            hint="pass the file that has the configuration, or the ConfigMap with it",
+        )
+    return documents[0] if documents else Document(None, str(path))
+
+
+def _configurations(
+    document: Document, malformed: list[InputError], at: tuple[str | int, ...] = ()
+) -> Iterator[Document]:
+    """Yield the configurations in the manifest at ``at``. Errors of a ConfigMap's entries go to ``malformed``."""
+    data = document.data
+    for step in at:
+        data = data[step]
+    match data:
+        case {"kind": kind} if kind == KIND:
+            yield document.part(data, at, "") if at else document
+        case {"kind": "List" | "ConfigMapList", "items": list(items)}:
+            for index in range(len(items)):
+                yield from _configurations(document, malformed, (*at, "items", index))
+        case {"kind": "ConfigMap", "data": dict(entries)}:
+            for name, text in entries.items():
+                if isinstance(text, str) and _DECLARES_KIND.search(text):
+                    try:
+                        inner = load_documents(text, f"{document.file}: {name}")
+                    except InputError as error:  # the entry may be a script that only mentions a configuration
+                        malformed.append(error)
+                    else:
+                        yield from (one for each in inner for one in _configurations(each, malformed))
+
+
+def _summary(manifest: Document, document: Document) -> str:
+    """Describe a configuration by the place of its manifest, its key in a ConfigMap and its scheduler names."""
+    profiles = document.data.get("profiles")
+    listed = [profile for profile in profiles if isinstance(profile, dict)] if isinstance(profiles, list) else []
+    names = [str(profile.get("schedulerName", DEFAULT_SCHEDULER)) for profile in listed or [{}]]
+    key = (document.file or "").removeprefix(manifest.file or "")
+    return f"{manifest.place()}{key} ({', '.join(names)})"
