@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import DataFolder, ExperimentFile, KubernetesOption, RunAxes, RunId, TableOrJson
+from ksched.cli.options import DataFolder, ExperimentFile, KubernetesOption, ProfileOption, RunAxes, RunId, TableOrJson
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
@@ -45,10 +45,7 @@ def explain(
             "next pod.",
         ),
     ] = "",
-    profile: Annotated[
-        Path | None,
-        typer.Option(metavar="FILE", help="With -f: a KubeSchedulerConfiguration; else the default profile."),
-    ] = None,
+    profile: ProfileOption = None,
     kubernetes: KubernetesOption = None,
     seed: Annotated[int, typer.Option(help="With -f: seed of the tie-break.")] = 0,
     run: RunId = None,
@@ -68,6 +65,7 @@ def explain(
     """Explain a pod's placement: the filter that rejected each node, and every plugin's scores.
 
     Works on a recorded run (ksched explain RESULTS --pod ...) or on manifests (ksched explain -f FILE --pod ...).
+    --profile and --kubernetes apply to manifests.
     """
     if (results is None) == (not manifests):
         raise InputError("give either a result directory or manifests with -f", where="ksched explain")
@@ -103,9 +101,9 @@ def explain(
 
 
 def _of_manifests(
-    manifests: list[Path], pod: str, profile: Path | None, kubernetes: str | None, seed: int, nodes: list[str]
+    manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
-    from ksched.framework import load_configuration
+    from ksched.experiments.given_policy import given_policy
     from ksched.inspection.manifests.explain import explain_objects
     from ksched.inspection.manifests.objects import Manifests, kubernetes_of
 
@@ -116,7 +114,7 @@ def _of_manifests(
     gc.enable()
     configuration = None
     if profile is not None:
-        configuration = load_configuration(profile, kubernetes=kubernetes or kubernetes_of(objects))
+        configuration = given_policy(profile).load(kubernetes or kubernetes_of(objects))
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

@@ -40,10 +40,14 @@ def check(
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
     from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
+    from ksched.experiments.policy_names import expand_strategy
     from ksched.framework.configure import registry
 
-    found = registry.find(plugin, base=Path.cwd())
     arguments = parse_arguments(args)
+    if plugin in registry.SCORING_STRATEGIES:
+        expanded = expand_strategy({"plugins": [plugin], "args": {plugin: arguments}}, None, "--args")
+        plugin, arguments = registry.FIT, expanded["args"][registry.FIT]
+    found = registry.find(plugin, base=Path.cwd())
     found.make(arguments, where="--args")
     checks = plugin_checks(found.cls, arguments)
     with printing() as printed:
@@ -58,7 +62,7 @@ def check(
 
 
 def _installed() -> list[dict[str, Any]]:
-    """Describe every installed plugin, sorted by package and name."""
+    """Describe every installed plugin and scoring strategy, sorted by package and name."""
     from ksched.framework.configure import registry
     from ksched.framework.configure.about import about
 
@@ -84,6 +88,9 @@ def _installed() -> list[dict[str, Any]]:
                 "claimed": description.claimed,
             }
         )
+    for fit in [plugin for plugin in plugins if plugin["name"] == registry.FIT]:
+        strategy = fit | {"points": ["score"], "args": ["resources"]}
+        plugins += [strategy | {"name": name, "summary": text} for name, text in registry.SCORING_STRATEGIES.items()]
     return sorted(plugins, key=lambda plugin: (plugin["package"], plugin["name"]))
 
 

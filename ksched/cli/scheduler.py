@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from ksched.cli.options import ProfileOption
 from ksched.common.sockets import listen
 from ksched.errors import InputError
 
@@ -23,9 +23,7 @@ KubeconfigOption = Annotated[
 
 
 def scheduler(
-    profile: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="A KubeSchedulerConfiguration; else the default profile.")
-    ] = None,
+    profile: ProfileOption = None,
     kubeconfig: KubeconfigOption = None,
     scheduler_name: Annotated[
         str | None,
@@ -48,7 +46,7 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
     """
-    from ksched.framework import load_configuration
+    from ksched.experiments.given_policy import given_policy
 
     try:
         from ksched.live.scheduler import Lease, schedule
@@ -56,7 +54,7 @@ def scheduler(
         raise not_installed(error, "ksched scheduler") from None
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return _named(load_configuration(profile or {}, kubernetes=kubernetes), scheduler_name)
+        return given_policy(profile).load(kubernetes).named(scheduler_name)
 
     names = [one.scheduler_name for one in configure(None).profiles]
     if bind and scheduler_name is None and "default-scheduler" in names:
@@ -68,17 +66,6 @@ def scheduler(
     place = Lease(*_parts(lease or f"kube-system/ksched-{names[0]}")) if bind else None
     with suppress(asyncio.CancelledError):  # by SIGTERM
         asyncio.run(schedule(kubeconfig, configure, place, typer.echo, warn))
-
-
-def _named(configuration: SchedulerConfiguration, name: str | None) -> SchedulerConfiguration:
-    """Restrict ``configuration`` to one profile with the given name, if any."""
-    if name is None:
-        return configuration
-    chosen = configuration.profile(name)
-    if chosen is None and len(configuration.profiles) > 1:
-        known = ", ".join(one.scheduler_name for one in configuration.profiles)
-        raise InputError(f"there is no profile {name!r}", where="--scheduler-name", hint=f"there are: {known}")
-    return replace(configuration, profiles=(chosen or replace(configuration.profiles[0], scheduler_name=name),))
 
 
 def _parts(lease: str) -> list[str]:
@@ -101,9 +88,7 @@ def not_installed(error: ModuleNotFoundError, command: str, extra: str = "live")
 
 
 def extender(
-    profile: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="A KubeSchedulerConfiguration; its first profile is used.")
-    ] = None,
+    profile: ProfileOption = None,
     kubeconfig: Annotated[
         Path | None,
         typer.Option(
@@ -124,11 +109,11 @@ def extender(
 ) -> None:
     """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
-    Prints the matching kube-scheduler configuration.
+    Prints the matching kube-scheduler configuration. Of several profiles, the first is used.
     """
     import yaml
 
-    from ksched.framework import load_configuration
+    from ksched.experiments.given_policy import given_policy
 
     try:
         from ksched.live.extender import caller, serve
@@ -136,7 +121,7 @@ def extender(
         raise not_installed(error, "ksched extender") from None
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return load_configuration(profile or {}, kubernetes=kubernetes)
+        return given_policy(profile).load(kubernetes)
 
     answering = configure(None).profiles[0]
     with listen(host, port) as listening:

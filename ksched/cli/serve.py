@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import DataFolder
+from ksched.cli.options import DataFolder, ProfileOption
 from ksched.cli.scheduler import not_installed
 from ksched.common.sockets import listen
 from ksched.errors import InputError
@@ -32,9 +32,7 @@ def serve(
     ] = None,
     trace: Annotated[str | None, typer.Option(metavar="TRACE", help="Replay the workloads of this trace.")] = None,
     data: DataFolder = None,
-    profile: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="The scheduler's KubeSchedulerConfiguration.")
-    ] = None,
+    profile: ProfileOption = None,
     controllers: Annotated[str, typer.Option(metavar="all|none", help=_CONTROLLERS_HELP)] = "all",
     speed: Annotated[str, typer.Option(metavar="FACTOR|wait", help=_SPEED_HELP)] = "1",
     http: Annotated[bool, typer.Option("--http", help="Disable TLS. kubectl then sends no token.")] = False,
@@ -52,7 +50,7 @@ def serve(
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
-    from ksched.framework import load_configuration
+    from ksched.experiments.given_policy import given_policy
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
@@ -69,7 +67,7 @@ def serve(
             raise InputError("the api-server alone has no nodes and no scheduler", where="--controllers")
         cluster = api_server_alone()
     else:
-        cluster = new_cluster(load_configuration(profile or {}), nodes=nodes)
+        cluster = new_cluster(given_policy(profile).load(), nodes=nodes)
     if snapshot is not None:
         typer.echo(f"{load_snapshot(cluster, snapshot):,} objects of {snapshot}")
     pace = _pace(cluster.kernel, speed)

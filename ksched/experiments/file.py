@@ -445,7 +445,7 @@ def _short_value(document: Document, name: str, item: Any, at: KeyPath) -> AxisV
 
 
 def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> Any:
-    """Read a fragment as a mapping; a bare string is a trace's path or name, or a policy's profile file."""
+    """Read a fragment as a mapping; a bare string is a trace's path or name, or a policy's names or file."""
     if target in _WORD_TARGETS:
         return raw
     if raw is None:

@@ -23,10 +23,9 @@ from ksched.documents import Document, load_documents
 from ksched.errors import InputError
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import ID_LENGTH, sha256
+from ksched.experiments.policy_names import fragment_of_names, is_profile_file, split_names
 from ksched.experiments.store import writing
 from ksched.framework.configure import registry
-from ksched.framework.configure.about import about
-from ksched.framework.protocols import implements
 from ksched.traces import Trace
 
 
@@ -60,7 +59,7 @@ class Inputs:
         return read_experiment(_Unnumbered(document), Path(caller).absolute())
 
     def policy(self, given: Any) -> dict[str, Any]:
-        """Convert a mapping, a profile file, a plugin (name, class or instance) or a list of plugins to a fragment.
+        """Convert a mapping, a profile file, names (``A+B``), a plugin or a list of plugins to a fragment.
 
         Plugins are enabled at all their extension points. If any of them scores, they replace the default scores.
         """
@@ -68,17 +67,12 @@ class Inputs:
             return {}
         if isinstance(given, Mapping):
             return dict(self.plain(given))
-        if isinstance(given, str | os.PathLike) and _is_profile(Path(given)):
+        if isinstance(given, str | os.PathLike) and is_profile_file(Path(given)):
             return {"profile": os.fspath(given)}
-        names = [self._reference(plugin) for plugin in (given if isinstance(given, list | tuple) else [given])]
-        classes = {name: registry.find(name).cls for name in names}
-        own = {getattr(cls, "name", None) for cls in classes.values()}
-        fragment = {
-            "plugins": names,
-            "score": {name: 1 for name, cls in classes.items() if implements(cls, "score")},
-            "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
-        }
-        return {key: value for key, value in fragment.items() if value}
+        if isinstance(given, str):
+            return fragment_of_names(split_names(given))
+        plugins = given if isinstance(given, list | tuple) else [given]
+        return fragment_of_names([self._reference(plugin) for plugin in plugins])
 
     def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
         """Convert a job table (or its file), a Trace, a trace's name or folder, or a mapping to a fragment."""
@@ -163,16 +157,3 @@ class _Unnumbered(Document):
 
     def written(self, path: Sequence[str | int]) -> str | None:
         return self._parsed.written(path)
-
-
-def _is_profile(path: Path) -> bool:
-    return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
-
-
-def _companions(cls: type) -> list[str]:
-    """List the plugins that a shipped plugin needs, such as GpuShare for FGD, from its docstring's ``Use:`` line."""
-    shipped = (base for base in cls.__mro__ if base.__module__.startswith("ksched_plugins.") and about(base).use)
-    if (base := next(shipped, None)) is None:
-        return []
-    usage = load_documents(f"use: {{{about(base).use}}}")[0].data["use"]
-    return [name for name in usage.get("filter", ()) if name != base.__name__]

@@ -4,7 +4,7 @@ A fragment is a ``profile`` file, or upstream's ``plugins`` and ``pluginConfig``
 ``plugins: [ShortestJobFirst]`` (added to the default profile at all their extension points), ``score: {FreeMemory: 5,
 NodeResourcesFit: 1}`` (replaces the default scores), ``filter: [GpuShare]`` (added without their scores), ``place:
 BatchAssignment`` (places several pods at once), ``disable: [ImageLocality]``. ``args`` and ``configuration`` go with
-each form.
+each form. Names such as ``MostAllocated`` are expanded by :mod:`ksched.experiments.policy_names`.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.errors import InputError
+from ksched.experiments.policy_names import expand_profile_name, expand_strategy
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure import configuration, registry
 from ksched.framework.protocols import POINTS, implements
@@ -49,7 +50,11 @@ class PolicyFragment(Options):
 
     model_config = ConfigDict(populate_by_name=True)
 
-    profile: str | None = Field(None, description="a KubeSchedulerConfiguration file, relative to the experiment file")
+    profile: str | None = Field(
+        None,
+        description="a KubeSchedulerConfiguration file, relative to the experiment file, or names such as "
+        "`MostAllocated+Backfill`. A policy that is a string means this key",
+    )
     plugins: list[str] | dict[str, Any] | None = Field(
         None,
         description="a list of plugins to enable at all their extension points; one that scores has weight 1 unless "
@@ -57,7 +62,9 @@ class PolicyFragment(Options):
     )
     plugin_config: list[Any] | None = Field(None, alias="pluginConfig", description="`pluginConfig` of a profile")
     score: dict[str, NonNegativeInt] | None = Field(
-        None, description="exactly these plugins score, with these weights; weight 0 leaves one out"
+        None,
+        description="exactly these plugins score, with these weights; weight 0 leaves one out. `MostAllocated` and "
+        "`LeastAllocated` stand for all default scores, with that strategy and weight for NodeResourcesFit",
     )
     filter: list[str] | None = Field(
         None,
@@ -113,7 +120,9 @@ def scheduler_source(
 
     ``folder`` is what its paths are relative to.
     """
-    _check_form(fragment, where)
+    keys = expand_profile_name(fragment.model_dump(exclude_unset=True), folder, where)
+    _check_form(PolicyFragment.model_validate(keys), where)
+    fragment = PolicyFragment.model_validate(expand_strategy(keys, kubernetes, where))
     base = folder
     if fragment.profile is not None:
         path = folder / fragment.profile

@@ -16,6 +16,7 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
 from ksched.experiments.file import load_experiment
+from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
@@ -311,6 +312,8 @@ class RunSession:
             return given
         if isinstance(given, SchedulerConfiguration):
             loaded = given
+        elif isinstance(given, str | Path):
+            loaded = given_policy(given).load(self._simulation.cluster.config.kubernetes)
         else:
             loaded = load_configuration(given, kubernetes=self._simulation.cluster.config.kubernetes)
         return loaded.profile(name) or loaded.profiles[0]

@@ -19,6 +19,7 @@ from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.experiments.file import DEFAULT_SEED
+from ksched.experiments.given_policy import given_policy
 from ksched.framework import SchedulerConfiguration
 from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import KubeObject, Node, Pod, default, read_manifests
@@ -127,14 +128,15 @@ def api_server_alone(epoch: str | None = None) -> Cluster:
     return build_cluster(options)
 
 
-def from_trace(trace: str, profile: Path | None, data: Path | None) -> Simulation:
+def from_trace(trace: str, profile: Path | str | None, data: Path | None) -> Simulation:
     """Build a simulation that replays a trace at its recorded times, starting now."""
+    policy = given_policy(profile)
     fragments = {
-        "trace": {"path" if Path(trace).is_dir() else "name": trace},
-        "policy": {} if profile is None else {"profile": str(profile)},
+        "trace": {"path": str(Path(trace).absolute())} if Path(trace).is_dir() else {"name": trace},
+        "policy": policy.fragment.model_dump(exclude_unset=True),
         "cluster": {"epoch": _now(), "apiserver": {"admission": _STRICT.admission}},
     }
-    spec = spec_of_fragments(fragments, DEFAULT_SEED, Path.cwd() / "--trace", data)
+    spec = spec_of_fragments(fragments, DEFAULT_SEED, policy.folder.absolute() / "--trace", data)
     simulation = Simulation(spec, lambda done, total: None)
     _connect_clients(simulation.cluster)
     _report_system_info(simulation.cluster)

@@ -13,6 +13,7 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
+from ksched.experiments.given_policy import given_policy
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.objects import KubeObject, read_manifests
@@ -164,6 +165,8 @@ def _configuration(
 ) -> SchedulerConfiguration:
     if isinstance(profile, SchedulerConfiguration):
         loaded = profile
+    elif isinstance(profile, str | Path):
+        loaded = given_policy(profile).load(kubernetes)
     else:
         loaded = load_configuration({} if profile is None else profile, kubernetes=kubernetes)
     first, *others = loaded.profiles

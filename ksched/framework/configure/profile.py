@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -145,6 +145,16 @@ class SchedulerConfiguration:
     def profile(self, scheduler_name: str) -> Profile | None:
         """Return the profile that places pods with this schedulerName."""
         return next((p for p in self.profiles if p.scheduler_name == scheduler_name), None)
+
+    def named(self, name: str | None) -> SchedulerConfiguration:
+        """Keep only the profile called ``name``, or rename a single profile. None changes nothing."""
+        if name is None:
+            return self
+        chosen = self.profile(name)
+        if chosen is None and len(self.profiles) > 1:
+            known = ", ".join(one.scheduler_name for one in self.profiles)
+            raise InputError(f"there is no profile {name!r}", where="--scheduler-name", hint=f"there are: {known}")
+        return replace(self, profiles=(chosen or replace(self.profiles[0], scheduler_name=name),))
 
     def effective(self) -> dict[str, Any]:
         """Return the configuration with all defaults spelled out, ready for YAML."""

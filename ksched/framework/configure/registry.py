@@ -39,6 +39,12 @@ PLUGINS = Family("ksched.plugins", POINTS)
 STRATEGIES = Family("ksched.strategies", STRATEGY_POINTS)
 """Descheduler plugins."""
 FAMILIES = (PLUGINS, STRATEGIES)
+FIT = "NodeResourcesFit"
+SCORING_STRATEGIES = {
+    "LeastAllocated": "The default profile: NodeResourcesFit prefers the node with the most free CPU and memory.",
+    "MostAllocated": "The default profile with bin packing: NodeResourcesFit prefers the fullest node.",
+}
+"""The strategies of NodeResourcesFit that name a policy, and their descriptions."""
 SNAPSHOT = ".pkl"
 """File suffix of a class or instance stored by :mod:`ksched.framework.configure.snapshots`."""
 
@@ -137,9 +143,17 @@ def find(
         cls = load_class(reference, base=base, where=where)
     else:
         point = _entry_points(family.group).get(reference)
+        strategies = SCORING_STRATEGIES if family is PLUGINS else {}
+        if point is None and reference in strategies:
+            raise InputError(
+                f"{reference} is a scoring strategy of {FIT}, not a plugin",
+                where=where,
+                hint=f"write plugins: [{reference}] in a policy; `ksched profile export {reference}` prints it as a "
+                "KubeSchedulerConfiguration",
+            )
         if point is None:
             raise InputError(
-                f"unknown plugin {reference!r}{suggestion(reference, registered(family))}",
+                f"unknown plugin {reference!r}{suggestion(reference, [*registered(family), *strategies])}",
                 where=where,
                 hint=f"name its class too: {reference}:MyPolicy"
                 if reference.endswith(".py")

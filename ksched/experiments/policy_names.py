@@ -1,0 +1,104 @@
+"""Policies given by name: ``default``, a plugin, a scoring strategy such as ``MostAllocated``, or ``A+B``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from ksched.documents import load_documents
+from ksched.errors import InputError
+from ksched.framework import default_configuration
+from ksched.framework.configure import registry
+from ksched.framework.configure.about import about
+from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
+from ksched.framework.protocols import implements
+
+DEFAULT = "default"
+
+
+def is_profile_file(path: Path) -> bool:
+    """Return whether a policy given as text is meant as a file, which need not exist."""
+    return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
+
+
+def split_names(text: str, base: Path = Path()) -> list[str]:
+    """Split ``A+B``, unless the plus sign is part of the path of a plugin's file."""
+    return [text] if os.path.isfile(base / text.rpartition(":")[0]) else text.split("+")
+
+
+def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str | None = None) -> dict[str, Any]:
+    """Return the fragment that enables plugins at all their extension points.
+
+    If any of them scores, they replace the default scores.
+    """
+    names = [name for name in names if name != DEFAULT]
+    plugins = [name for name in names if name not in SCORING_STRATEGIES]
+    classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
+    own = {getattr(cls, "name", None) for cls in classes.values()}
+    fragment = {
+        "plugins": names,
+        "score": {name: 1 for name, cls in classes.items() if implements(cls, "score")},
+        "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
+    }
+    return {key: value for key, value in fragment.items() if value}
+
+
+def _companions(cls: type) -> list[str]:
+    """List the plugins that a shipped plugin needs, such as GpuShare for FGD, from its docstring's ``Use:`` line."""
+    shipped = (base for base in cls.__mro__ if base.__module__.startswith("ksched_plugins.") and about(base).use)
+    if (base := next(shipped, None)) is None:
+        return []
+    usage = load_documents(f"use: {{{about(base).use}}}")[0].data["use"]
+    return [name for name in usage.get("filter", ()) if name != base.__name__]
+
+
+def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> dict[str, Any]:
+    """Replace a fragment's ``profile`` by the short form, if it holds names instead of a file.
+
+    A bare policy in an experiment file arrives as ``profile``, and other axes may have added keys to it.
+    """
+    text = keys.get("profile")
+    if text is None or is_profile_file(folder / text) or ("/" in text and ":" not in text):
+        return dict(keys)
+    expanded = {key: value for key, value in keys.items() if key != "profile"}
+    for key, value in fragment_of_names(split_names(text, folder), folder, where).items():
+        other = expanded.get(key) or type(value)()
+        if type(other) is not type(value):
+            hint = "write the other plugins as a list"
+            raise InputError(f"{text} cannot be combined with upstream's form of 'plugins'", where=where, hint=hint)
+        expanded[key] = value | other if key == "score" else list(dict.fromkeys([*value, *other]))
+    return expanded
+
+
+def expand_strategy(keys: Mapping[str, Any], kubernetes: str | None, where: str) -> dict[str, Any]:
+    """Replace a scoring strategy under ``plugins`` or ``score`` by the arguments of NodeResourcesFit.
+
+    The name stands for all default scores, in which NodeResourcesFit has that strategy and the name's weight.
+    """
+    expanded = dict(keys)
+    listed = keys["plugins"] if isinstance(keys.get("plugins"), list) else []
+    score: dict[str, int] = keys.get("score") or {}
+    named = {name: score.get(name, 1) for name in (*listed, *score) if name in SCORING_STRATEGIES}
+    if not named:
+        return expanded
+    name, *others = [name for name, weight in named.items() if weight] or [next(iter(named))]
+    args = dict(keys.get("args") or {})
+    fit = dict(args.get(FIT, {}))
+    # A value of another type is left for the plugin's model to reject.
+    if isinstance(written := fit.get("scoringStrategy", fit.pop("scoring_strategy", None)) or {}, dict):
+        fit["scoringStrategy"] = {"type": name, **written, **args.pop(name, {})}
+        others += [fit["scoringStrategy"]["type"]]
+    if other := next((other for other in others if other != name), None):
+        raise InputError(f"{FIT} has one scoring strategy, not {name} and {other}", where=where, hint="keep one")
+    expanded["args"] = args | {FIT: fit}
+    if listed:
+        expanded["plugins"] = [plugin for plugin in listed if plugin not in named] or None
+    if name in score or (keys.get("score") is not None and FIT not in score):
+        defaults = default_configuration(kubernetes).profiles[0].listed["score"]
+        weights = {e.plugin.name: e.weight for e in defaults if e.plugin.name not in (keys.get("disable") or ())}
+        score = weights | {FIT: named[name]} | score
+    if keys.get("score") is not None:
+        expanded["score"] = {plugin: weight for plugin, weight in score.items() if plugin not in named}
+    return expanded
