@@ -11,9 +11,9 @@ from typing import Any
 
 from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
+from ksched.experiments.given_policy import given_policy
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
-from ksched.experiments.given_policy import given_policy
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.objects import KubeObject, read_manifests
