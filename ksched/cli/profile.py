@@ -1,4 +1,4 @@
-"""``ksched profile``: show a KubeSchedulerConfiguration with defaults merged and multiPoint expanded."""
+"""``ksched profile``: print a policy as a KubeSchedulerConfiguration, in full or as the change from the defaults."""
 
 from __future__ import annotations
 
@@ -8,21 +8,60 @@ from typing import Annotated
 import typer
 
 from ksched.cli.options import KubernetesOption
+from ksched.errors import InputError
 
-app = typer.Typer(help="Inspect scheduler profiles.", no_args_is_help=True)
+app = typer.Typer(help="Inspect and export scheduler profiles.", no_args_is_help=True)
+
+_POLICY_HELP = (
+    "Names such as MostAllocated or A+B, a file with a KubeSchedulerConfiguration or a policy, an experiment file "
+    "or a result directory."
+)
+PolicyName = Annotated[
+    str | None, typer.Option("--policy", metavar="NAME", help="Which policy of an experiment or a result directory.")
+]
 
 
 @app.command()
 def show(
-    file: Annotated[
-        Path | None, typer.Argument(help="A KubeSchedulerConfiguration; without one the default profile is shown.")
-    ] = None,
+    file: Annotated[str | None, typer.Argument(metavar="[POLICY]", help=_POLICY_HELP, show_default="default")] = None,
     kubernetes: KubernetesOption = None,
+    name: PolicyName = None,
 ) -> None:
     """Print the effective configuration: every plugin at every point, every weight and argument."""
     import yaml
 
-    from ksched.framework import load_configuration
+    from ksched.experiments.given_policy import given_policy
 
-    configuration = load_configuration({} if file is None else file, kubernetes=kubernetes)
+    configuration = given_policy(file, name).load(kubernetes)
+    typer.echo(f"# As modelled for Kubernetes {configuration.kubernetes.name}; other versions may reject it.")
+    typer.echo("# Choose the version with --kubernetes. For a real cluster, use `ksched profile export`.")
     typer.echo(yaml.safe_dump(configuration.effective(), sort_keys=False), nl=False)
+
+
+@app.command()
+def export(
+    policy: Annotated[str, typer.Argument(metavar="POLICY", help=_POLICY_HELP)],
+    kubernetes: KubernetesOption = None,
+    name: PolicyName = None,
+    scheduler_name: Annotated[
+        str | None, typer.Option(metavar="NAME", help="The profile's schedulerName; of several profiles, selects one.")
+    ] = None,
+    output: Annotated[
+        Path | None, typer.Option("-o", "--output", metavar="FILE", help="Write to this file instead of printing.")
+    ] = None,
+) -> None:
+    """Print the smallest configuration that makes a real kube-scheduler act as a policy, or say why there is none."""
+    from ksched.experiments.given_policy import given_policy
+    from ksched.experiments.profile_export import export_policy
+    from ksched.objects.manifests import written_whole
+
+    if scheduler_name == "":
+        raise InputError("the name is empty", where="--scheduler-name")
+    if output is not None and output.resolve() == Path(policy).resolve():
+        raise InputError("this would overwrite the policy", where=str(output), hint="choose another file")
+    text = export_policy(given_policy(policy, name), kubernetes, scheduler_name).text()
+    if output is None:
+        typer.echo(text, nl=False)
+        return
+    with written_whole(output) as file:
+        file.write(text)

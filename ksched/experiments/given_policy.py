@@ -16,6 +16,7 @@ from ksched.experiments.store import ORIGIN
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.configure.registry import SCORING_STRATEGIES
 from ksched.result_directory.layout import read_json
+from ksched.runs.run_spec import SchedulerSource
 
 _FRAGMENT_KEYS = {field.alias or name for name, field in PolicyFragment.model_fields.items()}
 _EXPERIMENT_KEYS = {"axes", "trace", "policy"}
@@ -29,13 +30,17 @@ class GivenPolicy(NamedTuple):
     where: str
     kubernetes: str | None = None
 
-    def load(self, kubernetes: str | None = None) -> SchedulerConfiguration:
-        """Return the policy's configuration in a version of Kubernetes; by default its own."""
+    def source(self, kubernetes: str | None = None) -> SchedulerSource:
+        """Expand the policy for a version of Kubernetes; by default its own."""
         if self.fragment.command is not None:
             hint = "name its configuration instead"
             raise InputError("this policy is an external scheduler", where=self.where, hint=hint)
         version = kubernetes or self.kubernetes
-        return scheduler_source(self.fragment, self.folder, where=self.where, kubernetes=version).load()
+        return scheduler_source(self.fragment, self.folder, where=self.where, kubernetes=version)
+
+    def load(self, kubernetes: str | None = None) -> SchedulerConfiguration:
+        """Return the checked configuration of :meth:`source`."""
+        return self.source(kubernetes).load()
 
 
 def given_policy(given: str | Path | None, name: str | None = None) -> GivenPolicy:

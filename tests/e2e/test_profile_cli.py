@@ -63,6 +63,24 @@ def test_plugins_of_a_file_are_merged_into_the_default_ones(cli: Cli, tmp_path: 
     assert yaml.safe_load(said.out)["profiles"][0]["plugins"]["score"]["enabled"][-1]["weight"] == 7
 
 
+def test_an_exported_policy_is_shown_like_the_policy(cli: Cli, tmp_path: Path) -> None:
+    (tmp_path / "policy.yaml").write_text("plugins: [MostAllocated]\ndisable: [ImageLocality]\n")
+    assert cli("profile", "export", "policy.yaml", "--kubernetes", "1.34", "-o", "out.yaml").code == 0
+    policy, exported = (
+        cli("profile", "show", name, "--kubernetes", "1.34").out for name in ("policy.yaml", "out.yaml")
+    )
+    assert policy == exported
+    assert "type: MostAllocated" in exported
+    assert "ImageLocality" not in exported
+
+
+def test_a_policy_that_cannot_be_exported_writes_nothing(cli: Cli, tmp_path: Path) -> None:
+    refused = cli("profile", "export", "BestFit", "-o", "out.yaml")
+    assert (refused.code, refused.out) == (2, "")
+    assert "MostAllocated" in refused.err
+    assert not (tmp_path / "out.yaml").exists()
+
+
 BAD_PROFILES: dict[str, tuple[str, tuple[str, ...]]] = {
     "malformed YAML": (HEAD + "profiles:\n- plugins: [\n", ("bad.yaml:", "YAML")),
     "an unknown key": (HEAD + "profils: []\n", ("unknown key 'profils'", "did you mean 'profiles'?")),

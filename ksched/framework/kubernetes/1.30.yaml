@@ -32,6 +32,10 @@ also_at:
   NodeResourcesBalancedAllocation: [preScore]
   VolumeBinding: [preScore]
 
+# Arguments and extension points that kube-scheduler rejects until a later version.
+not_yet:
+  VolumeBinding: [shape]
+
 features:
   balance_improvement: false
   balance_skips_best_effort: false

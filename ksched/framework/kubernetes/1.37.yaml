@@ -21,6 +21,8 @@ plugins:
   - {name: NodeResourcesBalancedAllocation, weight: 1}
   - {name: ImageLocality, weight: 1}
   - {name: DefaultBinder}
+not_yet:
+  VolumeBinding: []
 features:
   storage_capacity_scoring: true
   texts:
