@@ -6,15 +6,16 @@ import os
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.documents import read_documents, validated
+from ksched.documents import read_documents, read_text, validated
 from ksched.errors import InputError
 from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, Experiment, read_experiment
+from ksched.experiments.inline import scratch_folder
 from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.experiments.policy_names import DEFAULT, is_profile_file
 from ksched.experiments.store import ORIGIN
 from ksched.framework import SchedulerConfiguration
-from ksched.framework.configure.registry import SCORING_STRATEGIES
+from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
 from ksched.result_directory.layout import read_json
 from ksched.runs.run_spec import SchedulerSource
 
@@ -47,10 +48,16 @@ def given_policy(given: str | Path | None, name: str | None = None) -> GivenPoli
     """Read a policy; None is the default profile. ``name`` selects one of an experiment or a result directory."""
     text = os.fspath(given or DEFAULT)
     path = Path(text)
-    if given and (path / FILE).is_file() and (name is not None or text not in (DEFAULT, *SCORING_STRATEGIES)):
+    is_name = name is None and text in (DEFAULT, *SCORING_STRATEGIES, *registered())
+    if given and os.path.isdir(path) and not is_name:
+        if not (path / FILE).is_file():
+            hint = "name a policy, a file or a result directory"
+            raise InputError(f"Is a directory, and has no {FILE}", where=text, hint=hint)
         return _of_experiment(_experiment_in(path), name)
-    if given and path.is_dir() and (name is not None or "/" in text):
-        raise InputError(f"this folder has no {FILE}", where=text, hint="name an experiment file or its results")
+    if given and os.path.exists(path) and not os.path.isfile(path) and not is_name:  # a pipe can be read only once
+        copy = scratch_folder() / f"{path.name}.yaml"
+        copy.write_text(read_text(path, "policy"), encoding="utf-8")
+        return given_policy(copy, name)
     documents = read_documents(path, "policy") if given and is_profile_file(path) else []
     keys = documents[0].data if len(documents) == 1 and isinstance(documents[0].data, dict) else {}
     if keys.keys() & _EXPERIMENT_KEYS and "kind" not in keys:
@@ -73,7 +80,7 @@ def _of_experiment(experiment: Experiment, name: str | None) -> GivenPolicy:
     where, names = experiment.document.file, experiment.axes["policy"].names
     if name is None and len(names) == 1:
         name = names[0]
-    chosen, *others = [name] if name is None or name in names else name.split(",")
+    chosen, *others = [str(name)] if name in names else (name or "").split(",")
     if chosen not in names:
         problem = "the experiment has several policies" if name is None else f"the experiment has no policy {chosen!r}"
         raise InputError(problem, where=where, hint=f"pass --policy with one of: {', '.join(names)}")

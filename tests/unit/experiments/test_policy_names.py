@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -70,6 +71,14 @@ def test_names_combine_with_other_keys(named, spelled_out):
 def test_contradictions_and_typos_are_errors(keys, message):
     with pytest.raises(InputError, match=message):
         effective(keys)
+
+
+def test_a_configuration_may_come_through_a_pipe():
+    reading, writing = os.pipe()
+    os.write(writing, b"podMaxBackoffSeconds: 77")
+    os.close(writing)
+    assert given_policy(f"/dev/fd/{reading}").load().pod_max_backoff_seconds == 77
+    os.close(reading)
 
 
 def test_a_file_wins_over_a_name(tmp_path):
