@@ -14,15 +14,22 @@ from ksched.errors import InputError, short_path
 
 
 def capacity(
-    trace: Annotated[str, typer.Argument(metavar="TRACE", help="A trace, a job table or an experiment file.")],
-    target: Annotated[
-        list[str], typer.Option(metavar="METRIC<=VALUE", help='Such as "job_wait_p95<=10m"; repeat to require several.')
+    trace: Annotated[
+        str, typer.Argument(metavar="TRACE", help="A cluster dump, a trace, a job table or an experiment file.")
     ],
+    target: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="METRIC<=VALUE",
+            help='Such as "job_wait_p95<=10m"; repeat to require several.',
+            show_default="for a cluster dump, every replica has a node",
+        ),
+    ] = None,
     policy: Annotated[
         list[str] | None,
         typer.Option(
             metavar="PLUGIN+...",
-            help="A policy's plugins, a profile file or default; repeatable.",
+            help="MostAllocated, a policy's plugins, a profile file or default; repeatable.",
             show_default="default",
         ),
     ] = None,
@@ -30,7 +37,8 @@ def capacity(
         str, typer.Option(metavar="nodes|load", help="Find the fewest nodes or the highest load.")
     ] = "nodes",
     kind: Annotated[
-        str | None, typer.Option(help="Vary only these nodes: a name, GPU model, partition or filter ('gpus > 0').")
+        str | None,
+        typer.Option(help="Vary only these nodes: a name, pool, GPU model, partition or filter ('gpus > 0')."),
     ] = None,
     nodes: Annotated[
         str | None, typer.Option(metavar="50|LIST", help="A node table; for a trace, also a count or a share.")
@@ -41,15 +49,25 @@ def capacity(
     ] = None,
     data: DataFolder = None,
     jobs: Jobs = None,
+    drain: Annotated[
+        bool, typer.Option("--drain", help="For a dump: move only the pods of removed nodes, within their budgets.")
+    ] = False,
+    survive: Annotated[
+        str | None, typer.Option(metavar="node|zone", help="For a dump: require room for the worst such loss.")
+    ] = None,
 ) -> None:
-    """Find the fewest nodes, or the highest load, at which each policy meets a target."""
+    """Find the fewest nodes, or the highest load, at which each policy meets a target.
+
+    For a dump of a Kubernetes cluster, find the size that each node pool needs.
+    """
     from ksched import sizing
     from ksched.experiments.file import FILE
     from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
+    from ksched.traces.known_files import is_cluster_dump
 
     path = Path(trace)
-    is_experiment = path.suffix in (".yaml", ".yml") or (path / FILE).is_file()
+    is_experiment = (path.suffix in (".yaml", ".yml") and not is_cluster_dump(path)) or (path / FILE).is_file()
     if is_experiment and policy:
         raise InputError("an experiment file names its own policies", where="--policy")
     inputs = (trace,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, trace)
@@ -57,7 +75,7 @@ def capacity(
     with exiting_on_interrupt():
         found = sizing.capacity(
             *inputs,
-            target=target,
+            target=target or None,
             vary=vary,
             kind=kind,
             around=around,
@@ -65,8 +83,18 @@ def capacity(
             output=folder,
             data=data,
             jobs=jobs,
+            drain=drain,
+            survive=survive,
         )
     typer.echo(found)
+    if isinstance(found, sizing.PoolCapacity):
+        tables = {"pools": found.pools, "nodes": found.node_actions, "pods": found.placements, "pending": found.pending}
+        with writing(folder):
+            folder.mkdir(parents=True, exist_ok=True)
+            for name, table in (tables | {"capacity": found.curve}).items():
+                (folder / f"{name}.csv").write_text(to_csv(table), encoding="utf-8")
+        typer.echo(f"\nThe nodes to remove or add, and each pod's node: {short_path(folder)}/nodes.csv and pods.csv")
+        return
     with writing(folder):
         (folder / "capacity.csv").write_text(to_csv(found.curve), encoding="utf-8")
         (folder / "capacity.svg").write_text(found.plot().svg(), encoding="utf-8")
@@ -77,7 +105,7 @@ def _policy(text: str) -> dict[str, Any]:
     """Convert ``A+B`` to a policy. As in ``ksched compare TRACE``, GpuShare places GPU pods device by device."""
     from ksched.experiments.inline import Inputs
 
-    fragment = Inputs().policy(text.split("+") if "+" in text else text)
+    fragment = Inputs().policy(text)
     if "profile" in fragment or "GpuShare" in (*fragment.get("plugins", ()), *fragment.get("filter", ())):
         return fragment
     return fragment | {"plugins": [*fragment.get("plugins", ()), "GpuShare"]}

@@ -104,8 +104,9 @@ def _of_manifests(
     manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
     from ksched.experiments.given_policy import given_policy
+    from ksched.framework.kubernetes.version import version_of_nodes
     from ksched.inspection.manifests.explain import explain_objects
-    from ksched.inspection.manifests.objects import Manifests, kubernetes_of
+    from ksched.inspection.manifests.objects import Manifests
 
     gc.disable()
     by_file = {path: _read(path) for path in manifests}
@@ -114,7 +115,7 @@ def _of_manifests(
     gc.enable()
     configuration = None
     if profile is not None:
-        configuration = given_policy(profile).load(kubernetes or kubernetes_of(objects))
+        configuration = given_policy(profile).load(kubernetes or version_of_nodes(objects))
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

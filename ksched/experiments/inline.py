@@ -27,6 +27,7 @@ from ksched.experiments.policy_names import fragment_of_names, is_profile_file, 
 from ksched.experiments.store import writing
 from ksched.framework.configure import registry
 from ksched.traces import Trace
+from ksched.traces.known_files import is_cluster_dump
 
 
 @cache
@@ -75,11 +76,13 @@ class Inputs:
         return fragment_of_names([self._reference(plugin) for plugin in plugins])
 
     def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
-        """Convert a job table (or its file), a Trace, a trace's name or folder, or a mapping to a fragment."""
+        """Convert a job table, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment."""
         if isinstance(given, Mapping):
             fragment = dict(self.plain(given))
         elif isinstance(given, Trace):
             fragment = {"path": self._store_trace(given)}
+        elif isinstance(given, str | os.PathLike) and is_cluster_dump(Path(given)):
+            fragment = {"path": self._store_trace(traces.load_trace(Path(given)))}
         elif isinstance(given, str | os.PathLike) and not os.path.isfile(given):
             fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
         else:

@@ -36,7 +36,7 @@ from ksched.traces.trace import column
 class TraceFragment(Options):
     """The keys of a trace in an experiment file."""
 
-    path: str | None = Field(None, description="a trace's directory, relative to the experiment file")
+    path: str | None = Field(None, description="a trace's directory or a cluster dump, relative to the experiment file")
     name: str | None = Field(None, description="a trace by name, such as openb:default (see `ksched traces list`)")
     generate: GeneratorConfig | None = Field(None, description="generator settings, in place of a path or name")
     edit: TraceEdits = Field(default_factory=TraceEdits, description="edits to apply first (see trace-edits)")
@@ -143,7 +143,7 @@ class Workloads:
     def _trace_at(self, path: str) -> str:
         """Resolve a path against the experiment's folder; a word that is no folder there is the name of a trace."""
         folder = (self._folder / path).resolve()
-        return path if not folder.is_dir() and Path(path).name == path else str(folder)
+        return path if not folder.exists() and Path(path).name == path else str(folder)
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)

@@ -616,8 +616,11 @@ def had_point(cls: type, point: str) -> bool:
 
 
 def is_shipped(plugin: object) -> bool:
-    """Return whether ksched ships a plugin's class. A user's subclass is not shipped."""
-    return type(plugin).__module__.partition(".")[0] in ("ksched", "ksched_plugins")
+    """Return whether ksched ships a plugin or its class. A user's subclass is not shipped."""
+    return (plugin if isinstance(plugin, type) else type(plugin)).__module__.partition(".")[0] in (
+        "ksched",
+        "ksched_plugins",
+    )
 
 
 def serves_only_gangs(plugin: object) -> bool:

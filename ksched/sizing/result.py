@@ -73,7 +73,7 @@ class Capacity:
         """A row per policy, node count or load, and target.
 
         ``value`` is over all replicates, and ``min`` and ``max`` are those of single ones. ``unserved_jobs`` never
-        started or were lost. ``meets`` and ``met_by``, a number of replicates, refer to all targets together.
+        started, were lost or lacked a replica. ``meets`` and ``met_by``, a number of replicates, refer to all targets.
         """
         rows = []
         for policy, points in self.points.items():
@@ -143,7 +143,11 @@ class Capacity:
         if answer.value is None:
             easiest = min(points) if self.vary == "load" else max(points)
             unserved = int(points[easiest].overall.unserved)
-            why = f"{nouns.count(unserved, 'job', ',')} never started or got lost" if unserved else "it is still missed"
+            why = (
+                f"{nouns.count(unserved, 'job', ',')} never started, got lost or lacked a replica"
+                if unserved
+                else "it is still missed"
+            )
             return f"not reached: with {self._amount(easiest)}, {why}"
         point = points[answer.value]
         parts = [self._amount(answer.value) + " or more" * answer.at_limit]
@@ -170,6 +174,6 @@ class Capacity:
             bar = f"{bar[: _BAR // 2]:<{_BAR // 2}}|{bar[_BAR // 2 :]:<{_BAR // 2}}"
             remarks = [f"[{low}, {high}]"] if has_range else []
             if row["unserved_jobs"]:
-                remarks.append(f"{row['unserved_jobs']:,} never started or lost")
+                remarks.append(f"{row['unserved_jobs']:,} not served")
             verdict = "met" if row["meets"] else "missed"
             yield f"{row[self.vary]:>7g}  {bar} {value:>10}  {verdict:<6}  {' '.join(remarks)}".rstrip()

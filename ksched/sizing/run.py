@@ -17,16 +17,19 @@ from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment, load_experiment, plain_keys, rewritten
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs, scratch_folder
-from ksched.experiments.plan import make_plan
+from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.progress import show_import_notes
 from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import run_on
 from ksched.report.metrics.registry import Function, Metric
 from ksched.sizing.result import Answer, Capacity
 from ksched.sizing.search import Probe, Scale, boundary, check_around
+from ksched.sizing.snapshots import ALL_PLACED, size_pools, why_not_pools
 from ksched.sizing.targets import Point, Target, measure
 from ksched.traces import Trace
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
+from ksched.traces.edit.scaling import NodeCounts
+from ksched.traces.recorded_schedule import never_ran_replicas
 from ksched.traces.replicates import build_trace, suggest_replicates
 from ksched.traces.trace import column
 
@@ -37,7 +40,7 @@ def capacity(
     policies: Any,
     workload: Any = None,
     *,
-    target: str | Sequence[str],
+    target: str | Sequence[str] | None = None,
     vary: str = "nodes",
     kind: str | None = None,
     around: int = 3,
@@ -47,19 +50,24 @@ def capacity(
     data: Path | str | None = None,
     jobs: int | None = None,
     progress: bool = True,
+    drain: bool = False,
+    survive: str | None = None,
     **keys: Any,
 ) -> Capacity:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
 
-    A job that never starts, or is lost, misses the target. Unless ``replicates`` or ``seed`` is given, the spread is
-    over windows of the trace, or draws of a generated one.
+    A job that never starts or is lost misses the target, as does a replica of a service that is left pending. Unless
+    ``replicates`` or ``seed`` is given, the spread is over windows of the trace, or draws of a generated one.
+
+    A snapshot of a Kubernetes cluster needs no target: every replica must have a node. Each pool is sized, and the
+    result is a :class:`~ksched.sizing.PoolCapacity`.
 
     Args:
         policies: Policies as for :func:`ksched.evaluate`; or, without a workload, the path of an experiment file.
-        workload: A workload as for :func:`ksched.evaluate`.
+        workload: A workload as for :func:`ksched.evaluate`, such as the file from ``ksched snapshot``.
         target: A metric and its bound, such as "job_wait_p95<=10m", or several that must all hold.
         vary: "nodes", or "load" for the arrival rate as a multiple of the workload's, in steps of 1%.
-        kind: The nodes whose count varies: a name, GPU model, partition or filter. By default all, in proportion.
+        kind: The nodes whose count varies: a name, pool, GPU model, partition or filter. By default all.
         around: How many steps on each side of the answer are checked, since results need not be monotonic.
         nodes: The node table, as for :func:`ksched.evaluate`.
         metrics: Further metrics that a target may name.
@@ -67,6 +75,8 @@ def capacity(
         data: The folder of public traces (default: $KSCHED_DATA).
         jobs: The number of worker processes, which share the seeds or draws of one size.
         progress: Whether to print the notes of the import and a line for each size or load.
+        drain: For a snapshot, whether pods stay where they are unless their node is removed.
+        survive: For a snapshot, "node" or "zone" to require room for the worst such loss.
         **keys: Keys of an experiment file, as for :func:`ksched.evaluate`.
 
     Returns:
@@ -86,8 +96,12 @@ def capacity(
         raise InputError(f"cannot vary {vary!r}", where="vary", hint="write nodes or load")
     if kind is not None and vary != "nodes":
         raise InputError("applies only if nodes vary", where="kind")
-    if around < 0 or not target:
-        raise InputError("must not be negative" if target else "is empty", where="around" if target else "target")
+    if around < 0:
+        raise InputError("must not be negative", where="around")
+    if target is not None and not target:
+        raise InputError("is empty", where="target")
+    if survive not in (None, "node", "zone"):
+        raise InputError(f"cannot survive {survive!r}", where="survive", hint="write node or zone")
     check_jobs(jobs, _CALLER)
     metrics = list(metrics)
     functions = [metric for metric in metrics if not isinstance(metric, str)]
@@ -99,9 +113,22 @@ def capacity(
         keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
     known = checked_metrics(experiment, functions)
-    targets = [Target.parse(text, known) for text in ([target] if isinstance(target, str) else target)]
+    texts = [target] if isinstance(target, str) else target or [ALL_PLACED]
+    targets = [Target.parse(text, known) for text in texts]
     folder = Path(output) if output is not None else scratch_folder() / sha256(experiment.document.text)[:ID_LENGTH]
-    study = _Study(experiment, vary, kind or ALL_NODES, folder, None if data is None else Path(data), progress)
+    data = None if data is None else Path(data)
+    plan = _plan(experiment, data)
+    trace = build_trace(plan.selected[0].trace_source, plan.selected[0].trace_edits, data)
+    obstacle = why_not_pools(plan, trace, targets, vary, kind)
+    if obstacle is None:
+        return size_pools(plan, trace, targets[0], folder, drain=drain, survive=survive, progress=progress)
+    if target is None or drain or survive:
+        where = "target" if target is None and not (drain or survive) else "drain" if drain else "survive"
+        hint = 'give a target such as "job_wait_p95<=10m"' + (f", without {where}" if where != "target" else "")
+        raise InputError(
+            f"{'is needed' if where == 'target' else 'cannot be used'}: {obstacle}", where=where, hint=hint
+        )
+    study = _Study(plan, trace, vary, kind or ALL_NODES, folder, data, progress)
     with make_executor(PROCESSES, jobs or min(default_jobs(), study.replays)) as workers:
         probe = cache(partial(study.probe, workers, targets, known))
         answers, start = {}, None
@@ -109,6 +136,13 @@ def capacity(
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
     return Capacity(answers, curve, targets, vary, kind, study.scale.value(study.scale.start), folder, study.notes)
+
+
+def _plan(experiment: Experiment, data: Path | None) -> Plan:
+    if others := [name for name in experiment.document.data.get("axes", ()) if name not in ("policy", SEED)]:
+        hint = "give one trace and cluster as top-level keys"
+        raise InputError(f"only policies and seeds can be axes here, not {others[0]!r}", hint=hint)
+    return make_plan(experiment, data=data)
 
 
 def _answer(probe: Probe, study: _Study, policy: str, hint: int | None, around: int) -> tuple[Answer, int | None]:
@@ -133,15 +167,12 @@ class _Study:
     """An experiment with one workload, and the points that were measured of each policy."""
 
     def __init__(
-        self, experiment: Experiment, vary: str, kind: str, folder: Path, data: Path | None, progress: bool
+        self, plan: Plan, trace: Trace, vary: str, kind: str, folder: Path, data: Path | None, progress: bool
     ) -> None:
-        self._experiment, self._kind, self._folder, self._data = experiment, kind, folder, data
-        self._progress = progress
+        self._experiment = experiment = plan.experiment
+        self._kind, self._folder, self._data, self._progress = kind, folder, data, progress
+        self._excused = never_ran_replicas(trace)
         written = experiment.document.data
-        if others := [name for name in written.get("axes", ()) if name not in ("policy", SEED)]:
-            hint = "give one trace and cluster as top-level keys"
-            raise InputError(f"only policies and seeds can be axes here, not {others[0]!r}", hint=hint)
-        plan = make_plan(experiment, data=data)
         spec = plan.selected[0]
         if spec.trace["mode"] != "timestamp" and (vary == "load" or spec.trace["mode"] == "inflate"):
             hint = "set replay: {mode: timestamp}" + ", or snapshot" * (vary == "nodes")
@@ -149,7 +180,6 @@ class _Study:
         if progress:
             show_import_notes(plan)
         self.notes = [note for one in plan.imports.values() for note in one.notes]
-        trace = build_trace(spec.trace_source, spec.trace_edits, data)
         self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
         if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace)):
@@ -175,7 +205,8 @@ class _Study:
         experiment = rewritten(self._experiment, keys, f"with {self.scale.quantity} {value:g}")
         plan = make_plan(experiment, only=[f"policy={policy}"], data=self._data)
         sweep = run_on(workers, plan, self._folder / f"{self.scale.quantity}-{value:g}")
-        point = self.points[policy][level] = measure(ksched.open_results(sweep.directory), policy, targets, known)
+        results = ksched.open_results(sweep.directory)
+        point = self.points[policy][level] = measure(results, policy, targets, known, self._excused)
         if self._progress:
             sys.stderr.write(f"{policy}, {self.scale.quantity} {value:g}: {'met' if point.meets else 'missed'}\n")
         return point
@@ -188,8 +219,7 @@ class _Study:
 
 def _node_scale(trace: Trace, kind: str) -> Scale:
     """Return the counts of one kind of node, up to one for each pod."""
-    count = column(trace.nodes, "count")
-    present = int(count[nodes_of_kind(trace.nodes, kind)].sum())
-    others = int(count.sum()) - present
+    count, selected = column(trace.nodes, "count"), nodes_of_kind(trace.tables(), kind)
+    present, others = NodeCounts(trace.tables(), selected).total, int(count[~selected].sum())
     highest = min(max(trace.pods.num_rows * len(count), present), int(limits.NODES.maximum) - others)
     return Scale("nodes", present, int(not others), highest, int(column(trace.workloads, "gang_min").max()))

@@ -5,12 +5,13 @@ from __future__ import annotations
 import math
 import operator
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
 
+from ksched.accounting import states
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
@@ -21,6 +22,8 @@ from ksched.units import SECOND
 
 _RELATIONS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
 _EXAMPLE = 'write for example "job_wait_p95<=10m"'
+_REPLICA_WAIT_S = 60
+"""How long a replica of a service may be pending, unless a target allows longer waits. Preemption takes 30 s."""
 
 
 @dataclass(frozen=True)
@@ -82,7 +85,7 @@ class Target:
 
 
 class Sample(NamedTuple):
-    """The targets' metrics on some jobs, how many of these never started or were lost, and their mean wait (s)."""
+    """The targets' metrics on some jobs, how many of these were not served, and their mean wait (s)."""
 
     values: tuple[float, ...]
     unserved: float
@@ -118,11 +121,26 @@ class Point:
         return math.inf if self.overall.unserved else max(map(Target.excess, self.targets, self.overall.values))
 
 
-def measure(results: Results, policy: str, targets: Sequence[Target], known: Mapping[str, Metric]) -> Point:
-    """Measure a policy's runs. The windows of a replay count together; other replicates are averaged."""
+def measure(
+    results: Results,
+    policy: str,
+    targets: Sequence[Target],
+    known: Mapping[str, Metric],
+    excused: Container[tuple[str, int]] = (),
+) -> Point:
+    """Measure a policy's runs. The windows of a replay count together; other replicates are averaged.
+
+    ``excused`` are the replicas, by workload and number, that may stay pending.
+
+    Raises:
+        InputError: A target's metric has no value although all jobs were served.
+    """
+    waits = [one.bound for one in targets if one.metric.unit == "s" and "<" in one.relation]
+    waits = waits if any(word in one.name for one in targets for word in ("wait", "pending")) else []
 
     def sample(run: RunTables) -> Sample:
         unserved = sum(known[name](run)[""] for name in ("never_started_jobs", "lost_jobs"))
+        unserved += _short_of_replicas(run, max([_REPLICA_WAIT_S, *waits]), excused)
         return Sample(tuple(target.measure(run) for target in targets), unserved, known["job_wait_mean"](run)[""])
 
     grid = Grid(results, {POLICY_AXIS: policy})
@@ -135,9 +153,23 @@ def measure(results: Results, policy: str, targets: Sequence[Target], known: Map
         replays.append(pooled)
         replicates += windows or [pooled]
     values = np.mean([(*one.values, one.wait) for one in replays], axis=0).tolist()
+    for target, value in zip(targets, values, strict=False):
+        if math.isnan(value) and not unserved:
+            is_timed = first.facts["trace"]["mode"] == "timestamp"
+            hint = "choose another metric" if is_timed else "a snapshot has no times: leave out the target"
+            raise InputError(f"{target.name} is undefined on this workload", where="target", hint=hint)
     return Point(
         targets,
         Sample(tuple(values[:-1]), unserved, values[-1]),
         tuple(replicates),
         tuple(first.facts.get("warnings", ())),
     )
+
+
+def _short_of_replicas(run: RunTables, patience_s: float, excused: Container[tuple[str, int]]) -> int:
+    """Count the jobs that started, and have a replica without a run time that was left pending."""
+    replicas, jobs = run.replicas, run.jobs
+    is_left = (replicas["wait_s"] > patience_s) | (replicas["t_start_us"].isna() & replicas["t_end_us"].isna())
+    left = replicas[replicas["nominal_s"].isna() & is_left]
+    names = {row.job for row in left.itertuples() if (row.workload, row.replica) not in excused}
+    return int((jobs["job"].isin(names) & ~jobs["state"].isin([states.NEVER_STARTED, *states.LOST])).sum())

@@ -57,7 +57,7 @@ _KINDS = (
     _Kind("a Kubernetes audit log", r'\A\s*\{.*"audit\.k8s\.io/', _convert("audit-log"), ("audit-log",)),
     _Kind(
         "Kubernetes objects, as kubectl prints them",
-        r'\A\s*\{(?s:.*)"apiVersion"\s*:|^apiVersion: +(?!kubescheduler)',
+        r'\A\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)',
         f"for nodes and pods, {_convert('kubectl')}",
         ("kubectl", "audit-log", "simkube"),
     ),
@@ -78,8 +78,19 @@ def refuse_known_file(path: Path, expected: str) -> None:
             hint = f"run: ksched compare {path}; for its nodes, ksched traces edit TRACE --nodes {path}"
             raise InputError("is a trace already, not a table", where=str(path), hint=hint)
         return
-    with opened(path) as file:
-        start = file.read(1 << 14).decode("utf-8-sig", "replace").replace("\r", "")
-    kind = next((kind for kind in _KINDS if re.search(kind.pattern, start, re.MULTILINE)), None)
+    kind = _kind_of(path)
     if kind is not None and expected not in kind.read_as:
         raise InputError(f"is {kind.title}", where=str(path), hint=kind.hint.replace("FILE", str(path)))
+
+
+def is_cluster_dump(path: Path) -> bool:
+    """Return whether this is a file of Kubernetes objects, as kubectl and ``ksched snapshot`` write it."""
+    return path.is_file() and (kind := _kind_of(path)) is not None and kind.read_as[:1] == ("kubectl",)
+
+
+def _kind_of(path: Path) -> _Kind | None:
+    with opened(path) as file:
+        start = file.read(1 << 14)
+    is_wide = start[:2] in (b"\xff\xfe", b"\xfe\xff")  # as PowerShell redirects output
+    text = start.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\r", "")
+    return next((kind for kind in _KINDS if re.search(kind.pattern, text, re.MULTILINE)), None)

@@ -117,6 +117,12 @@ def csi_nodes(trace: Trace) -> list[CSINode]:
     return [found for row in rows.to_pylist() for name in _names(row) for found in _csi_node(row["details"], name)]
 
 
+def node_objects(trace: Trace, row: Row, name: str, *, max_pods: int) -> tuple[KubeObject, ...]:
+    """Build a further Node of a trace from a row of ``nodes``, and its CSINode if it has one."""
+    node = Node.model_validate(_node(row, max_pods, _has_recorded_nodes(trace), names_gpus(trace)))
+    return _named(node, name), *_csi_node(row["details"], name)
+
+
 def _csi_node(details: str | None, name: str) -> tuple[CSINode, ...]:
     drivers = [{**driver, "nodeID": name} for driver in json.loads(details or "{}").get("csiDrivers", ())]
     return (CSINode.model_validate({"metadata": {"name": name}, "spec": {"drivers": drivers}}),) if drivers else ()

@@ -66,3 +66,13 @@ def never_ran(trace: Trace) -> pa.Table | None:
     rows = np.setdiff1d(job[deleted], job[~deleted])
     names = map(object_name, workloads["name"].take(rows).to_pylist(), column(workloads, "workload_id")[rows].tolist())
     return pa.table({"job": pa.array(names, pa.string())}) if len(rows) else None
+
+
+def never_ran_replicas(trace: Trace) -> set[tuple[str, int]]:
+    """Return the workload and the number of each pod that was deleted while it was pending in the real cluster."""
+    pods = trace.pods
+    is_pending = valid(pods, "end_state") & (column(pods, "end_state") == EndState.PENDING.value)
+    rows = np.flatnonzero(is_pending & valid(pods, "t_end"))
+    workloads = trace.workloads.take(workload_rows(trace)[rows])
+    names = map(object_name, workloads["name"].to_pylist(), workloads["workload_id"].to_pylist())
+    return set(zip(names, column(pods, "index")[rows].tolist(), strict=True))

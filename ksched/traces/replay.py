@@ -245,6 +245,12 @@ def snapshot(trace: Trace, *, claims: bool = False) -> Replay:
     return Replay("snapshot", len(work.rows), len(work.rows), arrivals)
 
 
+def snapshot_pods(trace: Trace) -> list[tuple[int, Pod]]:
+    """List the pods of :func:`snapshot`, each with its row of ``pods``."""
+    work = _LogicalPods(trace, "snapshot", False)
+    return [(row, work.pod(i)[1]) for i, row in enumerate(work.rows.tolist())]
+
+
 def inflate(
     trace: Trace,
     *,

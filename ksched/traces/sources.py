@@ -10,7 +10,7 @@ from pathlib import Path
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
 from ksched.traces.formats import TraceFormat, format_names, trace_format
-from ksched.traces.known_files import refuse_known_file
+from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
@@ -32,8 +32,9 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
     """Load a trace and validate its required tables.
 
     Args:
-        source: A trace directory, a name from :func:`available_traces`, or FORMAT:NAME for a public trace, such as
-            ``swf:KTH-SP2-1996-2.1-cln``. FORMAT alone suffices if it has one trace.
+        source: A trace directory, a dump of a Kubernetes cluster, a name from :func:`available_traces`, or
+            FORMAT:NAME for a public trace, such as ``swf:KTH-SP2-1996-2.1-cln``.
+            FORMAT alone suffices if it has one trace.
         data: The folder of public traces (default: $KSCHED_DATA).
 
     Returns:
@@ -66,6 +67,8 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
                 return read_trace(folder / text)
     if text in format_names():
         return read_format(text, "", data)
+    if is_cluster_dump(path):
+        return read_format("kubectl", "", path)
     if path.is_file():
         refuse_known_file(path, "trace")
         raise InputError("this is a file; a trace is a directory", where=text, hint=OWN_FILES)

@@ -8,6 +8,7 @@ constructor) and reads the one it needs.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from functools import cache
 from importlib import resources
 from typing import Annotated, Any
@@ -17,6 +18,7 @@ from pydantic import AfterValidator, Field
 from ksched.common.options import Options
 from ksched.documents import load_documents
 from ksched.errors import InputError, nearest
+from ksched.objects import KubeObject, Node
 
 
 class Texts(Options):
@@ -170,3 +172,15 @@ DEFAULT = [version for version in known_versions() if version.recorded][-1]
 
 DEFAULT_FEATURES = DEFAULT.features
 """For plugins constructed directly, as in tests."""
+
+
+def version_of_nodes(objects: Iterable[KubeObject]) -> str | None:
+    """Return the known Kubernetes version closest to the newest kubelet's, or None if no node reports one."""
+    reports = (obj.status.node_info for obj in objects if isinstance(obj, Node))
+    minors = {
+        int(found[1]) for info in reports if info and (found := re.match(r"v?1\.(\d+)", info.kubelet_version or ""))
+    }
+    if not minors:
+        return None
+    known = [int(version.name.partition(".")[2]) for version in known_versions()]
+    return f"1.{min(max(*minors, known[0]), known[-1])}"

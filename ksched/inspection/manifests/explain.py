@@ -11,9 +11,10 @@ from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
+from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
-from ksched.inspection.manifests.objects import Manifests, kubernetes_of
+from ksched.inspection.manifests.objects import Manifests
 from ksched.inspection.manifests.target import Target, add_gang, find, find_replicas
 from ksched.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
 from ksched.objects import KubeObject, Node, Pod
@@ -98,7 +99,7 @@ def explain_objects(
     """
     given = Manifests(objects)
     settle(given)
-    kubernetes = kubernetes or kubernetes_of(given.every(Node))
+    kubernetes = kubernetes or version_of_nodes(given.every(Node))
     configuration = configuration or default_configuration(kubernetes)
     features = configuration.kubernetes.features
     target = find(given, pod_name)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import TypeVar
 
@@ -13,7 +12,7 @@ from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
-from ksched.framework.kubernetes.version import Features, known_versions
+from ksched.framework.kubernetes.version import Features
 from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, Namespace, Node, Pod, PriorityClass, default, validate
 from ksched.objects import unsimulated as unsimulated  # declares the kinds that admission reads
@@ -29,7 +28,6 @@ from ksched.tables import NodeTable, PodView
 K = TypeVar("K", bound=KubeObject)
 
 _PENDING, _NO_NODE, _OUT_OF_RANGE = "pending", "the node is not in the manifests", "their requests are out of range"
-_MINOR = re.compile(r"v?1\.(\d+)")
 
 
 class Manifests:
@@ -145,13 +143,3 @@ def _check(obj: KubeObject) -> None:
     """Raise InputError for an invalid object. A missing device limit only causes a warning."""
     if any(not error.body.endswith(LIMIT_WANTED) for error in violations(obj).found):
         validate(obj)
-
-
-def kubernetes_of(objects: Iterable[KubeObject]) -> str | None:
-    """Return the known Kubernetes version closest to the newest kubelet's, or None if no node reports one."""
-    reports = (obj.status.node_info for obj in objects if isinstance(obj, Node))
-    minors = {int(found[1]) for info in reports if info and (found := _MINOR.match(info.kubelet_version or ""))}
-    if not minors:
-        return None
-    known = [int(version.name.partition(".")[2]) for version in known_versions()]
-    return f"1.{min(max(*minors, known[0]), known[-1])}"

@@ -71,16 +71,16 @@ class TraceEdits(Options):
     seed: int = Field(0, ge=0, description="random seed of the sample and of the marks")
     load: float = Field(1, gt=0, le=1e6, description="arrival rate multiplier")
     nodes: str | None = Field(
-        None, description="`50` or `50%` of the nodes, kinds in proportion; or those of a list (CSV) or another trace"
+        None, description="`50` or `50%` of the nodes, pools in proportion; or those of a list (CSV) or another trace"
     )
     mark_nodes: Annotated[tuple[NodeMark, ...], _ONE_OR_SEVERAL] = Field(
         (), description="labels or taints for a share of the nodes: `{share: 30%, labels: disk=ssd}`, or a list of such"
     )
     node_counts: dict[str, str] = Field(
         default_factory=dict,
-        description="new counts of some kinds of node: `{T4: 20, 'gpus == 0': 50%}`. A kind is a name, a GPU model, a "
-        "partition, `all`, or a filter with `name`, `cpu`, `memory`, `gpus`, `model`, `partition`, `zone`, `rack`, "
-        "`platform`, `labels`",
+        description="new counts of some kinds of node: `{T4: 20, 'gpus == 0': 50%}`. A kind is a name, a pool, a GPU "
+        "model, a partition, `all`, or a filter with `name`, `pool`, `cpu`, `memory`, `gpus`, `model`, "
+        "`partition`, `zone`, `rack`, `platform`, `labels`",
     )
     mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
         (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"

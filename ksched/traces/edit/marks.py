@@ -13,7 +13,8 @@ from pydantic import Field, model_validator
 from ksched.common.options import Options
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
 from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
-from ksched.traces.edit.machines import ALL_NODES, free_name, nodes_of_kind
+from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
+from ksched.traces.edit.scaling import free_name
 from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
@@ -79,7 +80,7 @@ def marked_nodes(tables: Tables, mark: NodeMark, seed: list[int]) -> Change:
     nodes, labels, taints = tables["nodes"], dict(mark.parsed("labels")), mark.parsed("taints")
     count = column(nodes, "count")
     row_of = np.repeat(np.arange(len(count)), count)
-    chosen = _drawn(nodes_of_kind(nodes, mark.where or ALL_NODES)[row_of], mark.share, seed)
+    chosen = _drawn(nodes_of_kind(tables, mark.where or ALL_NODES)[row_of], mark.share, seed)
     rows, names = nodes.to_pylist(), set(nodes["name"].to_pylist())
     events = tables["node_events"].to_pylist() if "node_events" in tables else []
     fields = {label: name for name, label in NODE_LABELS.items()}

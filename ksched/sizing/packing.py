@@ -1,0 +1,142 @@
+"""Schedule the replicas of a snapshot on some nodes with a policy's plugins, and again after a node or zone is lost."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from ksched.framework import Framework, TieBreak
+from ksched.framework.cache import node_table
+from ksched.framework.configure.profile import Profile
+from ksched.framework.cycle import Cycle
+from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.decide.verdicts import Rejection
+from ksched.framework.listers import Listers
+from ksched.framework.protocols import is_shipped
+from ksched.objects import Namespace, Node, Quantity, Taint
+from ksched.objects.core.tolerations import NO_SCHEDULE
+from ksched.objects.resources import PODS
+from ksched.sizing.cluster import Replica, SizedCluster
+
+_UNREACHABLE = Taint(key="node.kubernetes.io/unreachable", effect=NO_SCHEDULE)
+
+
+class Pending(NamedTuple):
+    """A replica without a node, the reasons, and the node or zone whose ``loss`` it follows, if any."""
+
+    replica: Replica
+    rejections: tuple[Rejection, ...]
+    loss: str | None = None
+
+
+def needs_queue(profile: Profile) -> str | None:
+    """Name a plugin that decides about jobs or batches, which only a replay can run."""
+    return next((enabled.plugin.name for point in ("jobs", "place") for enabled in profile.points.get(point, ())), None)
+
+
+class Packing:
+    """The placement of some replicas on some nodes. It equals that of a replay in mode snapshot, without preemption.
+
+    ``pending`` are the replicas that found no node.
+    """
+
+    def __init__(
+        self,
+        cluster: SizedCluster,
+        profile: Profile,
+        nodes: Sequence[Node],
+        replicas: Sequence[Replica],
+        seed: int,
+        tie_break: TieBreak = TieBreak.RANDOM,
+    ) -> None:
+        self._cluster, self._nodes = cluster, nodes
+        self._table = table = node_table(profile.features)
+        for node in nodes:
+            table.add_node(node)
+            for pod in cluster.daemon_pods[node.name]:
+                table.add_pod(pod, node.name)
+        for namespace in (obj for obj in cluster.objects if isinstance(obj, Namespace)):
+            table.namespaces.put(
+                namespace.name, {**namespace.metadata.labels, "kubernetes.io/metadata.name": namespace.name}
+            )
+        # A replay checks a user's node_local as it goes. Here such plugins simply run uncached.
+        classes = {one.plugin.name: one.plugin.cls for point in profile.points.values() for one in point}
+        own = {name for name, cls in classes.items() if not is_shipped(cls)}
+        objects = Listers(obj for obj in cluster.objects if not isinstance(obj, Namespace))
+        profile = replace(profile, uncached=profile.uncached | own)
+        self._framework = Framework(profile, table, seed=seed, tie_break=tie_break, objects=objects)
+        self._framework.explains = False
+        self._framework.expect(cluster.expected)
+        self._replicas = {replica.pod.uid: replica for replica in replicas}
+        self._reserved: dict[str, Cycle] = {}
+        for replica in replicas if cluster.drain else ():
+            if replica.node in table.index:
+                table.add_pod(replica.pod, replica.node)
+        self.pending = self._place([replica for replica in replicas if table.node_of(replica.pod.uid) is None])
+
+    def placement(self) -> dict[str, str]:
+        """Return the node of each pod that has one, including those of DaemonSets, by "namespace/name"."""
+        return {placed.pod.key: node for node, placed in self._table.pods()}
+
+    @ignoring_division_by_zero
+    def _place(self, replicas: Sequence[Replica]) -> list[Pending]:
+        """Schedule replicas in the queue's order, and retry those that fail for as long as others succeed."""
+        waiting, attempt = sorted(replicas, key=lambda one: self._framework.queue_sort_key(one.pod, 0)), 0
+        while True:
+            attempt += 1
+            pending = [failed for replica in waiting if (failed := self._attempt(replica, attempt)) is not None]
+            if len(pending) in (0, len(waiting)):
+                return pending
+            waiting = [one.replica for one in pending]
+
+    def _attempt(self, replica: Replica, attempt: int) -> Pending | None:
+        framework, pod = self._framework, replica.pod
+        if (status := framework.pre_enqueue(pod)) is None:
+            cycle = framework.new_cycle(pod, attempt=attempt)
+            decision = framework.schedule(pod, cycle)
+            if decision.node is None:
+                return Pending(replica, decision.rejections)
+            if (status := framework.reserve(cycle, pod, decision.node)) is None:
+                self._table.add_pod(pod, decision.node, cycle.devices)
+                self._reserved[pod.uid] = cycle
+                return None
+        return Pending(replica, tuple(Rejection(status.plugin, reason, 1, False) for reason in status.reasons))
+
+    def losses(self, domain: str) -> Iterator[Pending]:
+        """Yield the replicas that find no other node when each ``node`` or ``zone`` in turn is lost."""
+        groups: dict[str, list[Node]] = {}
+        for node in self._nodes:
+            groups.setdefault(node.name if domain == "node" else self._cluster.zone_of[node.name], []).append(node)
+        groups.pop("", None)
+        for name, nodes in groups.items():
+            loss = f"zone {name}" if domain == "zone" else name
+            yield from (one._replace(loss=loss) for one in self._without(nodes, are_deleted=domain == "zone"))
+
+    def _without(self, nodes: Sequence[Node], *, are_deleted: bool) -> list[Pending]:
+        """Move the replicas of some nodes elsewhere, and restore everything."""
+        table = self._table
+        held = [(node.name, placed) for node in nodes for placed in table.pods_on(node.name)]
+        displaced = [self._replicas[placed.pod.uid] for _, placed in held if placed.pod.uid in self._replicas]
+        if not displaced:
+            return []
+        for _, placed in held:
+            table.remove_pod(placed.pod.uid)
+        for node in nodes:
+            table.remove_node(node.name) if are_deleted else table.update_node(_unreachable(node))
+        pending = self._place(displaced)
+        for pod in (replica.pod for replica in displaced):
+            if (other := table.node_of(pod.uid)) is not None:
+                self._framework.unreserve(self._reserved[pod.uid], pod, other)
+                table.remove_pod(pod.uid)
+        for node in nodes:
+            table.add_node(node)
+        for name, placed in held:
+            table.add_pod(placed.pod, name, placed.devices)
+        return pending
+
+
+def _unreachable(node: Node) -> Node:
+    """Return a node as it is after a failure: still listed, so that it counts for spreading, and of no use."""
+    status = node.status.replaced(allocatable={**node.status.allocatable, PODS: Quantity(0)})
+    return node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, _UNREACHABLE)), status=status)

@@ -1,0 +1,299 @@
+"""Find a size for each pool at which every replica has a node, and at which one node fewer in any pool fails.
+
+Pools that share no replica form separate groups, which are searched in the same trials. A search starts at the lower
+bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable, Generator, Sequence
+from typing import NamedTuple
+
+from ksched.common import limits
+from ksched.objects import Node
+from ksched.objects.gpu import GPU_RESOURCES
+from ksched.objects.resources import CPU, MEMORY
+from ksched.sizing.cluster import Replica, SizedCluster, Sizes
+from ksched.sizing.limits import Bound, blocked_by_budgets, lower_bound, obstacle
+from ksched.sizing.packing import Packing, Pending
+
+Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
+"""Places replicas on nodes, with a seed for ties."""
+Group = tuple[int, ...]
+_Walk = Generator[None, list[Pending], None]
+"""Sets the sizes of a group for the next trial, and is sent the group's pending replicas."""
+
+
+class PoolSizes(NamedTuple):
+    """The result of a search. ``bounds`` and ``limits``, what fails with one node fewer, are by pool."""
+
+    sizes: Sizes
+    bounds: list[int]
+    total_bound: int
+    limits: list[str]
+    placement: dict[str, str]
+
+
+class _TooLarge(Exception):
+    """Replicas are pending although the pools are as large as they should ever need to be."""
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+
+
+class PoolSearch:
+    """One policy's search.
+
+    Attributes:
+        unplaceable: The replicas that find no node at any size. The others are sized without them.
+        unsaved: Those that find none after some loss, at any size.
+        trials: The number of pending replicas at each size that was tried.
+    """
+
+    def __init__(
+        self,
+        cluster: SizedCluster,
+        pack: Pack,
+        seeds: Sequence[int],
+        survive: str | None,
+        progress: Callable[[str], object],
+    ) -> None:
+        self.unplaceable: list[Pending] = []
+        self.unsaved: list[Pending] = []
+        self.trials: dict[Sizes, int] = {}
+        self._cluster, self._pools, self._pack = cluster, cluster.pools, pack
+        self._seeds, self._survive, self._progress = seeds, survive, progress
+        self._replicas = list(cluster.replicas)
+        self._kept = [Bound(len(pool.nodes) * pool.is_fixed, "the control plane") for pool in self._pools]
+        self._exempt: set[tuple[str, int]] = set()
+        self._results: dict[tuple[Sizes, int], list[Pending]] = {}
+        self._placements: dict[Sizes, dict[str, str]] = {}
+        self._failed: dict[tuple[Group, Sizes], list[Pending]] = {}
+        self._largest = [0] * len(self._pools)
+        self._is_one_group = False
+        self._unlucky = seeds[0]
+        """The seed that failed last, which is tried first."""
+
+    def run(self) -> PoolSizes:
+        """Search, and set aside the replicas that no size helps whenever some seem to be left."""
+        if self._cluster.drain:
+            self._keep_undrainable()
+        self._prepare()
+        if any(not replica.pools for replica in self._replicas) or self._survive:
+            self._set_aside(self._seeds[0])
+        had_room = False
+        while True:
+            try:
+                return self._search()
+            except _TooLarge as error:
+                # If this happens twice without a replica to blame, the groups influence each other.
+                if not self._set_aside(error.seed):
+                    self._is_one_group, had_room = had_room, True
+                self._prepare()
+
+    def _keep_undrainable(self) -> None:
+        """Keep the nodes that budgets protect, and put those next whose pods fit nowhere else as the cluster is."""
+        blocked, nodes = blocked_by_budgets(self._cluster), [node for pool in self._pools for node in pool.nodes]
+        running = [replica for replica in self._replicas if replica.node is not None]
+        stuck = {one.loss or "" for one in self._pack(nodes, running, self._seeds[0]).losses("node")}
+        self._cluster.keep_first(blocked, stuck)
+        for number, pool in enumerate(self._pools):
+            reasons = [blocked[node.name] for node in pool.nodes if node.name in blocked]
+            if len(reasons) > self._kept[number].nodes:
+                self._kept[number] = Bound(len(reasons), reasons[-1])
+
+    # -- bounds and groups ------------------------------------------------------------------------------------
+
+    def _prepare(self) -> None:
+        """Compute the bounds and the groups for the replicas that are sized."""
+        numbers = range(len(self._pools))
+        self._bounds = [
+            max(self._bound(number), self._kept[number], key=lambda bound: bound.nodes) for number in numbers
+        ]
+        pairs = zip(self._pools, self._bounds, self._largest, strict=True)
+        self._largest = [max(len(pool.nodes), bound.nodes, largest) for pool, bound, largest in pairs]
+        self._group_of = {number: (number,) for number in numbers}
+        for pools in [tuple(numbers)] if self._is_one_group else dict.fromkeys(one.pools for one in self._replicas):
+            joined = tuple(sorted({member for pool in pools for member in self._group_of[pool]}))
+            self._group_of |= dict.fromkeys(joined, joined)
+        self._groups = list(dict.fromkeys(self._group_of.values()))
+
+    def _bound(self, number: int) -> Bound:
+        pool, own = self._pools[number], [replica for replica in self._replicas if replica.pools == (number,)]
+        bound, saved = lower_bound(own, pool.free), [replica for replica in own if _kind(replica) not in self._exempt]
+        if self._survive is None or not saved or (self._survive == "zone" and "" in pool.new_nodes):
+            return bound
+        left, zones = lower_bound(saved, pool.free), max(len(pool.new_nodes), 2)
+        size = left.nodes + (1 if self._survive == "node" else math.ceil(left.nodes / (zones - 1)))
+        return max(bound, Bound(size, f"{left.reason}, if a {self._survive} is lost"), key=lambda one: one.nodes)
+
+    def _group_bound(self, group: Group) -> int:
+        free: Counter[str] = Counter()
+        for number in group:
+            free |= self._pools[number].free
+        together = lower_bound([one for one in self._replicas if one.pools and one.pools[0] in group], free).nodes
+        return max(together, sum(self._bounds[number].nodes for number in group))
+
+    def _least(self, number: int, sizes: Sequence[int]) -> int:
+        """Bound a pool's size, given those of the others in its group."""
+        group, missing = self._group_of[number], Counter[str]()
+        for replica in self._replicas if len(group) > 1 else ():
+            missing.update(replica.requests if replica.pools and replica.pools[0] in group else {})
+        for other in set(group) - {number}:
+            missing.subtract({name: amount * sizes[other] for name, amount in self._pools[other].free.items()})
+        return max(self._nodes_for(missing, number), self._bounds[number].nodes)
+
+    def _nodes_for(self, amounts: Counter[str], number: int) -> int:
+        free = self._pools[number].free
+        return max((math.ceil(amount / free[name]) for name, amount in amounts.items() if free[name] > 0), default=0)
+
+    # -- trials -----------------------------------------------------------------------------------------------
+
+    def _pending(self, sizes: Sizes, seed: int) -> list[Pending]:
+        if (sizes, seed) not in self._results:
+            limits.NODES.check(sum(sizes))
+            packing = self._pack(self._cluster.nodes(sizes), self._replicas, seed)
+            pending = list(packing.pending)
+            if seed == self._seeds[0] and not pending:
+                self._placements[sizes] = packing.placement()
+            if self._survive is not None:
+                failing = {self._group(one) for one in pending}
+                lost = packing.losses(self._survive) if len(failing) < len(self._groups) else ()
+                pending += [
+                    one for one in lost if _kind(one.replica) not in self._exempt and self._group(one) not in failing
+                ]
+            self._results[sizes, seed] = pending
+            self.trials[sizes] = max(self.trials.get(sizes, 0), len(_worst(pending)))
+            self._progress(f"{sum(sizes):,} nodes, seed {seed}: {len(_worst(pending)):,} pending")
+            for group in self._groups:
+                own = [one for one in pending if self._group(one) == group]
+                if any(not one.replica.pod.info.pod_affinity or len(own) == len(pending) for one in own):
+                    self._failed[group, tuple(sizes[number] for number in group)] = _worst(own)
+        return self._results[sizes, seed]
+
+    def _group(self, pending: Pending) -> Group:
+        return self._group_of[pending.replica.pools[0]] if pending.replica.pools else ()
+
+    def _with_any_seed(self, sizes: Sizes) -> tuple[list[Pending], int]:
+        """Return the pending replicas of the first seed that has any, and that seed."""
+        seeds = sorted(self._seeds, key=lambda seed: seed != self._unlucky)
+        for seed in seeds:
+            if pending := self._pending(sizes, seed):
+                self._unlucky = seed
+                return pending, seed
+        return [], 0
+
+    def _set_aside(self, seed: int) -> bool:
+        """Double all pools for as long as that helps, and set aside the replicas that are still pending, if any."""
+        before = math.inf
+        while True:
+            sizes = zip(self._pools, self._largest, strict=True)
+            self._largest = [size if pool.is_fixed else max(2 * size, 2 * len(pool.new_nodes)) for pool, size in sizes]
+            pending = self._pending(tuple(self._largest), seed)
+            hopeless = {one.replica.pod.uid for one in pending}
+            if not pending or len(hopeless) >= before or all(not one.replica.pools for one in pending):
+                break
+            before = len(hopeless)
+        if not pending:
+            return False
+        unplaced = {one.replica.pod.uid: one for one in pending if one.loss is None}
+        self.unplaceable += unplaced.values()
+        self.unsaved += {one.replica.pod.uid: one for one in pending if one.loss is not None}.values()
+        self._replicas = [replica for replica in self._replicas if replica.pod.uid not in unplaced]
+        self._exempt |= {_kind(one.replica) for one in self.unsaved}
+        self._results, self._failed, self.trials, self._largest = {}, {}, {}, [0] * len(self._pools)
+        self._prepare()
+        return True
+
+    # -- the search -------------------------------------------------------------------------------------------
+
+    def _search(self) -> PoolSizes:
+        sizes, seed = [0] * len(self._pools), self._seeds[0]
+        walks = {group: self._walk(group, sizes) for group in self._groups}
+        for walk in walks.values():
+            next(walk)
+        while walks:
+            pending = self._pending(tuple(sizes), seed)
+            for group, walk in list(walks.items()):
+                try:
+                    walk.send(_worst([one for one in pending if self._group(one) == group]))
+                except StopIteration:
+                    del walks[group]
+        while (failed := self._with_any_seed(tuple(sizes)))[0]:
+            for group in dict.fromkeys(map(self._group, failed[0])):
+                self._grow([one for one in failed[0] if self._group(one) == group], sizes, failed[1], 1)
+        while (found := self._limits(sizes)) is None:
+            pass
+        bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
+        return PoolSizes(tuple(sizes), bounds, total, found, self._placements[tuple(sizes)])
+
+    def _walk(self, group: Group, sizes: list[int]) -> _Walk:
+        """Grow a group until it fits, and then shrink one pool after the other."""
+        for number in group:
+            sizes[number] = max(self._bounds[number].nodes, self._pools[number].usable * (len(group) > 1))
+        too_few, step = {}, 0
+        while pending := (yield):
+            before = list(sizes)
+            number, step = self._grow(pending, sizes, self._seeds[0], 2 * step)
+            too_few = {number: before[number]}
+        for number in sorted(group, key=self._shrinks_first):
+            low, high = self._least(number, sizes) - 1, sizes[number]
+            low, step = max(low, too_few.get(number, low) if len(group) == 1 else low), 1 if len(group) > 1 else high
+            while high - low > 1:
+                sizes[number] = min(low + step, (low + high) // 2)
+                if pending := (yield):
+                    low, step = sizes[number], max(2 * step, self._nodes_for(_requests(pending), number))
+                else:
+                    high = sizes[number]
+            sizes[number] = high
+
+    def _shrinks_first(self, number: int) -> tuple[bool, int, int]:
+        """Order pools: GPUs are too dear to keep for other pods, and small machines add most to the count."""
+        free = self._pools[number].free
+        return not any(free[name] for name in GPU_RESOURCES), free[CPU], free[MEMORY]
+
+    def _grow(self, pending: Sequence[Pending], sizes: list[int], seed: int, least: int) -> tuple[int, int]:
+        """Enlarge the pool that most pending replicas could use. Return it, and the number of added nodes."""
+        votes = Counter(n for one in pending for n in one.replica.pools if sizes[n] < self._largest[n])
+        if not votes:
+            raise _TooLarge(seed)
+        number = max(votes, key=lambda number: (votes[number], self._shrinks_first(number)))
+        step = max(self._nodes_for(_requests(_worst(pending)), number), least, 1)
+        sizes[number] = min(sizes[number] + step, self._largest[number])
+        return number, step
+
+    def _limits(self, sizes: list[int]) -> list[str] | None:
+        """Name what fails with one node fewer in each pool. If nothing does, take that node away and return None."""
+        found = []
+        for number, bound in enumerate(self._bounds):
+            if sizes[number] == bound.nodes:
+                found.append(bound.reason if bound.nodes else "")
+                continue
+            fewer, group = tuple(size - (at == number) for at, size in enumerate(sizes)), self._group_of[number]
+            pending = self._failed.get((group, tuple(fewer[at] for at in group))) or self._with_any_seed(fewer)[0]
+            if not pending:
+                sizes[number] -= 1
+                return None
+            found.append(obstacle(_worst(pending)))
+        return found
+
+
+def _kind(replica: Replica) -> tuple[str, int]:
+    """Return a key that is equal for replicas which can take each other's places."""
+    return replica.workload, id(replica.pod.info)
+
+
+def _worst(pending: Sequence[Pending]) -> list[Pending]:
+    """Keep the replicas that are pending without any loss or, if there are none, after the worst one."""
+    losses = Counter(one.loss for one in pending)
+    worst = None if None in losses else max(losses, key=losses.__getitem__, default=None)
+    return [one for one in pending if one.loss == worst]
+
+
+def _requests(pending: Sequence[Pending]) -> Counter[str]:
+    total: Counter[str] = Counter()
+    for one in pending:
+        total.update(one.replica.requests)
+    return total

@@ -1,0 +1,155 @@
+"""``ksched.capacity`` for a snapshot of a Kubernetes cluster: size its pools under each policy."""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from ksched.errors import InputError
+from ksched.experiments.file import SEED, plain_keys, rewritten
+from ksched.experiments.plan import Plan, make_plan
+from ksched.framework import TieBreak
+from ksched.framework.configure.profile import Profile
+from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.objects import Node
+from ksched.objects.apis.policy import PodDisruptionBudget
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, ZONE_LABEL
+from ksched.runs.cluster_options import FEATURE_KEYS
+from ksched.runs.run_spec import RunSpec
+from ksched.runs.simulation import rare_collections
+from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.sizing.limits import named, obstacle
+from ksched.sizing.packing import Packing, needs_queue
+from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
+from ksched.sizing.pool_search import PoolSearch
+from ksched.sizing.targets import Point, Sample, Target
+from ksched.traces import Trace
+from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.nodes import cluster_nodes
+from ksched.traces.remarks import remarks
+
+ALL_PLACED = "unscheduled_pods<=0"
+SEEDS = (1, 2, 3)
+"""The seeds of the tie-breaks under which an answer has to hold, unless the experiment gives some."""
+
+
+def profile_of(spec: RunSpec) -> Profile:
+    """Load the profile that schedules a trace's pods."""
+    assert spec.scheduler is not None
+    configuration = spec.scheduler.load()
+    return configuration.profile(DEFAULT_SCHEDULER) or configuration.profiles[0]
+
+
+def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str, kind: str | None) -> str | None:
+    """Return why a search needs replays and a target; None if it can size pools."""
+    spec, written = plan.selected[0], plan.experiment.document.data
+    if not is_cluster(trace) or spec.trace["mode"] != "snapshot":
+        return "the workload is no snapshot of a Kubernetes cluster"
+    if trace.nodes["details"].null_count and not trace.manifest.edits:
+        raise InputError("holds no Nodes", where=trace.name, hint=f"use `ksched snapshot`, or: {export_command()}")
+    if [(one.name, one.holds(0), one.holds(1)) for one in targets] != [("unscheduled_pods", True, False)]:
+        return "pools are sized so that every replica has a node, with no other target"
+    if vary != "nodes" or kind is not None:
+        return "all pools are sized, without 'kind' or 'vary'"
+    options = {*written.get("cluster", ()), *written.get("trace", {}).get("replay", ()), *written.keys() & FEATURE_KEYS}
+    if others := sorted(options - {"scheduler", "kubernetes", "mode", "max_pods", "decisions"}):
+        return f"{others[0]} applies only to a replay"
+    for one in plan.selected:
+        if name := "an external scheduler" if one.external else needs_queue(profile_of(one)):
+            return f"{name} runs only in a replay, as it does not place pods one by one"
+    return None
+
+
+def size_pools(
+    plan: Plan, trace: Trace, target: Target, folder: Path, *, drain: bool, survive: str | None, progress: bool
+) -> PoolCapacity:
+    """Search for each policy of a plan. ``target`` describes the curve of the trials."""
+    experiment, written = plan.experiment, plan.experiment.document.data
+    is_seeded = SEED in written or SEED in written.get("axes", ())
+    seeds = [value.value for value in experiment.axes[SEED].values] if is_seeded else SEEDS
+    has_version = "kubernetes" in written or "kubernetes" in written.get("cluster", ())
+    if not has_version and (version := version_of_nodes(cluster_nodes(trace))):
+        changed = rewritten(experiment, plain_keys(experiment) | {"kubernetes": version}, f"for Kubernetes {version}")
+        plan = make_plan(changed, data=plan.selected[0].data)
+    runs = {cell["policy"]: run.spec for run in plan.runs for cell in run.cells}
+    specs = {policy: runs[policy] for policy in experiment.axis_values["policy"]}
+    answers, points = {}, {}
+    with rare_collections():
+        cluster = SizedCluster(trace, drain=drain, max_pods=plan.selected[0].config["replay"]["max_pods"])
+        if survive == "zone" and len(set(cluster.zone_of.values()) - {""}) < 2:
+            hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
+            raise InputError("the cluster has no second zone to survive in", where=trace.where, hint=hint)
+        for policy, spec in specs.items():
+            search = _search(cluster, policy, spec, seeds, survive, progress)
+            answers[policy] = _answer(cluster, search)
+            pending = {sum(sizes): count for sizes, count in sorted(search.trials.items(), key=lambda item: -item[1])}
+            samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}
+            points[policy] = {float(total): Point([target], one, (one,)) for total, one in samples.items()}
+    present = {node.name: pool.name for pool in cluster.pools for node in pool.nodes}
+    warnings = (*remarks(trace, "snapshot"), *_warnings(cluster, survive))
+    facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
+    return PoolCapacity(*facts, present, drain, survive, warnings)
+
+
+def _search(
+    cluster: SizedCluster, policy: str, spec: RunSpec, seeds: Sequence[int], survive: str | None, progress: bool
+) -> PoolSearch:
+    tie_break = TieBreak(spec.config["cluster"]["scheduler"]["tie_break"])
+
+    def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int) -> Packing:
+        return Packing(cluster, profile_of(spec), nodes, replicas, seed, tie_break)
+
+    def show(text: str) -> None:
+        if progress and sys.stderr.isatty():
+            sys.stderr.write(f"{policy}, {text}\n")
+
+    return PoolSearch(cluster, pack, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
+
+
+def _answer(cluster: SizedCluster, search: PoolSearch) -> PoolAnswer:
+    found = search.run()
+    rows = zip(cluster.pools, found.sizes, found.bounds, found.limits, strict=True)
+    return PoolAnswer(
+        None if search.unplaceable else sum(found.sizes),
+        pools={pool.name: PoolSize(len(pool.nodes), *rest) for pool, *rest in rows},
+        lower_bound=found.total_bound,
+        nodes=tuple(cluster.nodes(found.sizes)),
+        placement=found.placement,
+        unplaceable={one.replica.pod.key: obstacle([one]) for one in search.unplaceable},
+        unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in search.unsaved},
+    )
+
+
+def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
+    for daemon_set, node in cluster.unfit_daemons.items():
+        yield f"DaemonSet {daemon_set} does not fit on nodes such as {node}, and is left out there"
+    if cordoned := [node.name for pool in cluster.pools for node in pool.nodes if node.spec.unschedulable]:
+        yield f"cordoned or unready nodes take no pods, and are the first to go: {named(cordoned)}"
+    if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
+        command = export_command("poddisruptionbudgets")
+        yield f"there are no PodDisruptionBudgets; if the cluster has some, use `ksched snapshot`, or: {command}"
+    if cluster.drain and (bare := [one.pod.key for one in cluster.replicas if one.workload.startswith("Pod ")]):
+        yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
+    if survive == "zone" and (strict := list(_strictly_spread(cluster))):
+        yield (
+            "until the Nodes of a lost zone are deleted, a hard spread over zones keeps replicas pending, unless its "
+            f"nodeTaintsPolicy is Honor: {named(strict)}"
+        )
+
+
+def _strictly_spread(cluster: SizedCluster) -> Iterator[str]:
+    """Yield the workloads with more replicas than the other zones may take while one zone counts as empty."""
+    zones, counts = len(set(cluster.zone_of.values()) - {""}), dict[str, int]()
+    for replica in cluster.replicas:
+        counts[replica.workload] = counts.get(replica.workload, 0) + 1
+        for rule in replica.pod.spec.topology_spread_constraints:
+            is_hard = rule.topology_key == ZONE_LABEL and rule.when_unsatisfiable == "DoNotSchedule"
+            if (
+                is_hard
+                and rule.node_taints_policy != "Honor"
+                and counts[replica.workload] > (rule.max_skew or 1) * (zones - 1)
+            ):
+                yield replica.workload
