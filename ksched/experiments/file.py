@@ -46,7 +46,7 @@ from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
-from ksched.traces.known_files import refuse_known_file
+from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 
 LATER_TARGETS = tuple(FEATURE_KEYS)
 """An axis with one of these names is still the user's own if it has plain values or a target, as in 0.1.0."""
@@ -164,7 +164,7 @@ def load_experiment(path: Path | str, *, replicate: bool = False, data: Path | N
     """
     path = Path(path)
     file = path / FILE if path.is_dir() else path
-    if file.exists():
+    if file.exists() and not is_cluster_dump(path):
         if file.suffix not in (".yaml", ".yml"):
             refuse_known_file(file, "experiment")
         document = read_document(file, "experiment file")

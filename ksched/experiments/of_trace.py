@@ -6,8 +6,12 @@ import json
 import re
 from pathlib import Path
 
+from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
+from ksched.traces.known_files import is_cluster_dump
+from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import suggest_replicates
 from ksched.traces.trace import MANIFEST
 
@@ -33,6 +37,27 @@ axes:
 {seeds}
 trace: {trace}
 """
+_OF_CLUSTER = """\
+# Packing policies on a Kubernetes cluster. To change them or add your own, copy this file and edit it.
+name: {name}
+question: {question}
+baseline: {{policy: default}}
+{kubernetes}
+axes:
+  policy:
+    default: {{}}
+    # The default profile, but NodeResourcesFit prefers the fuller node.
+    MostAllocated: MostAllocated
+    # Least left over after the pod is placed, with no other score.
+    best-fit:
+      score: {{BestFit: 1}}
+{seeds}
+trace: {trace}
+"""
+_QUESTIONS = {
+    "snapshot": "How many nodes does tighter packing free, and how much does it concentrate services?",
+    "timestamp": "How long do pods wait, and how are nodes used, under tighter packing?",
+}
 _TIE_BREAK_SEEDS = """\
   # The seed breaks ties between equally good nodes.
   seed: [1, 2, 3]
@@ -42,19 +67,29 @@ _TIE_BREAK_SEEDS = """\
 def experiment_of_trace(path: Path, *, replicate: bool = False, data: Path | None = None) -> tuple[str, Path] | None:
     """Return the text of an experiment on a trace, and the folder of its paths; None if ``path`` names no trace.
 
-    A trace is a folder, or a name that :func:`ksched.traces.load_trace` knows. With ``replicate``, seeds select windows
-    or draws where the trace allows it.
+    A trace is a folder, a cluster dump, or a name that :func:`ksched.traces.load_trace` knows. With ``replicate``,
+    seeds select windows or draws where the trace allows it.
     """
     name = str(path)
     fragment: dict[str, object]
     if (path / MANIFEST).is_file():
         name, fragment, folder = path.resolve().name, {"path": "."}, path
+    elif is_cluster_dump(path):
+        name, fragment, folder = path.name.split(".")[0], {"path": path.name}, path.parent
     elif name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
         fragment, folder = {"name": name}, Path()
     else:
         return None
-    seeds = _TIE_BREAK_SEEDS
-    if replicate and (options := suggest_replicates(load_trace(path, data=data))):
+    seeds, trace = _TIE_BREAK_SEEDS, load_trace(path, data=data)
+    if replicate and (options := suggest_replicates(trace)):
         fragment["replicates"], seeds = options, ""
-    clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-.") or "trace"
-    return _EXPERIMENT.format(name=json.dumps(clean), seeds=seeds, trace=json.dumps(fragment)), folder
+    clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
+    parts = {"name": json.dumps(clean), "seeds": seeds, "trace": json.dumps(fragment)}
+    if not is_cluster(trace):
+        return _EXPERIMENT.format(**parts), folder
+    if trace.manifest.replay_mode == "snapshot":
+        require_nodes(trace)
+    version = version_of_nodes(cluster_nodes(trace))
+    kubernetes = f'kubernetes: "{version}"\n' if version else ""
+    question = _QUESTIONS.get(trace.manifest.replay_mode, _QUESTIONS["timestamp"])
+    return _OF_CLUSTER.format(**parts, kubernetes=kubernetes, question=question), folder

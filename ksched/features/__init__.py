@@ -9,6 +9,8 @@ A feature's package has:
 - ``report.py``, which runs never import, with ``METRICS`` and ``section(comparison, workload)`` (see
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
+  Where its ``LEADING_METRICS`` have values, they are the default primary metrics and the main table, and
+  ``finding(comparison)`` may word the report's first paragraph.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ NAMES = (
     "job_policy",
     "preemption",
     "control_plane",
+    "consolidation",
 )
 """The features, in the order in which they attach to a cluster."""
 

@@ -19,7 +19,7 @@ from ksched.traces import Trace
 from ksched.traces.edit.scaling import free_name
 from ksched.traces.kubernetes.recorded import daemon_pods, daemons, recorded_objects, workload_titles
 from ksched.traces.nodes import cluster_nodes, csi_nodes, node_objects, there_at_start
-from ksched.traces.pools import CONTROL_PLANE_LABELS, NodePools, Row
+from ksched.traces.pools import NodePools, Row, is_control_plane
 from ksched.traces.replay import snapshot_pods
 from ksched.traces.trace import column, workload_rows
 
@@ -96,7 +96,7 @@ class SizedCluster:
         pools = []
         for number, zones in members.items():
             own = [nodes[position] for position in sorted(chain.from_iterable(zones.values()))]
-            is_fixed = not own[0].metadata.labels.keys().isdisjoint(CONTROL_PLANE_LABELS) and bool(own[0].spec.taints)
+            is_fixed = is_control_plane(found.rows[rows[next(iter(zones.values()))[0]]])
             pool = Pool(found.names[number], own, {z: found.new_node(rows[at]) for z, at in zones.items()}, is_fixed)
             for node in own:
                 pool.free |= self.free(node)

@@ -27,7 +27,7 @@ from ksched.sizing.pool_search import PoolSearch
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.traces import Trace
 from ksched.traces.kubernetes.inventory import export_command
-from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.remarks import remarks
 
@@ -48,8 +48,7 @@ def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str
     spec, written = plan.selected[0], plan.experiment.document.data
     if not is_cluster(trace) or spec.trace["mode"] != "snapshot":
         return "the workload is no snapshot of a Kubernetes cluster"
-    if trace.nodes["details"].null_count and not trace.manifest.edits:
-        raise InputError("holds no Nodes", where=trace.name, hint=f"use `ksched snapshot`, or: {export_command()}")
+    require_nodes(trace)
     if [(one.name, one.holds(0), one.holds(1)) for one in targets] != [("unscheduled_pods", True, False)]:
         return "pools are sized so that every replica has a node, with no other target"
     if vary != "nodes" or kind is not None:

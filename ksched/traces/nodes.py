@@ -69,7 +69,7 @@ def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Arra
             if not machine.there:
                 continue
             hardware = machine.hardware
-        own, count = _names(rows[number]), rows[number]["count"]
+        own, count = node_names(rows[number]), rows[number]["count"]
         kind = kinds.get(key := repr(hardware))
         if kind is None:
             kind = kinds[key] = Node.model_validate(_node(hardware, max_pods, recorded, named_gpus))
@@ -94,7 +94,7 @@ def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[Node
     origin, recorded = first_submission(trace), _has_recorded_nodes(trace)
     changes, named_gpus = [], names_gpus(trace)
     for number, events in _histories(trace).items():
-        names = _names(trace.nodes.slice(number, 1).to_pylist()[0])
+        names = node_names(trace.nodes.slice(number, 1).to_pylist()[0])
         for t_us, action, machine in _life(_Machine(trace, number, events), events, origin):
             node = Node.model_validate(_node(machine, max_pods, recorded, named_gpus))
             for name in names:
@@ -114,7 +114,7 @@ def csi_nodes(trace: Trace) -> list[CSINode]:
     rows = trace.nodes.select(["name", "count", "details"]).filter(
         there_at_start(trace) & valid(trace.nodes, "details")
     )
-    return [found for row in rows.to_pylist() for name in _names(row) for found in _csi_node(row["details"], name)]
+    return [found for row in rows.to_pylist() for name in node_names(row) for found in _csi_node(row["details"], name)]
 
 
 def node_objects(trace: Trace, row: Row, name: str, *, max_pods: int) -> tuple[KubeObject, ...]:
@@ -145,7 +145,8 @@ def partition_label(partition: str) -> str:
     return f"partition.ksched.dev/{valid_label(partition)}"
 
 
-def _names(row: Row) -> list[str]:
+def node_names(row: Row) -> list[str]:
+    """List the names of the nodes that a row stands for."""
     return [row["name"]] if row["count"] == 1 else [f"{row['name']}-{i}" for i in range(row["count"])]
 
 

@@ -26,7 +26,8 @@ POOL_LABELS = (
     *("nodepool", "node-pool", "nodegroup", "node-group", "pool"),
 )
 """The labels that name a node's pool, by precedence."""
-CONTROL_PLANE_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+_CONTROL_PLANE = "control-plane"
+_ROLE_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 SIZE_TOLERANCE = 0.015
 """The share by which the memory or disk of equal machines may differ, as Cluster Autoscaler allows for memory."""
 _PASSING_TAINTS = (
@@ -85,6 +86,11 @@ class NodePools:
             "taints": [taint for taint in row["taints"] or () if not _is_passing(taint)] or None,
             "details": canonical(details),
         }
+
+
+def is_control_plane(row: Row) -> bool:
+    """Return whether a node is set aside for the control plane, so that it stays whatever the pods need."""
+    return pool_label(dict(row["labels"] or ())) == _CONTROL_PLANE and not all(map(_is_passing, row["taints"] or ()))
 
 
 def numbered(keys: Iterable[Hashable]) -> Array:
@@ -150,8 +156,8 @@ def _keeps_pods_away(taint: Mapping[str, str]) -> bool:
 
 def pool_label(labels: Mapping[str, str]) -> str | None:
     """Return the pool that a node's labels name."""
-    if not labels.keys().isdisjoint(CONTROL_PLANE_LABELS):
-        return "control-plane"
+    if not labels.keys().isdisjoint(_ROLE_LABELS):
+        return _CONTROL_PLANE
     return next((labels[key] for key in POOL_LABELS if labels.get(key)), None)
 
 

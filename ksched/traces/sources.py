@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 
+from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
 from ksched.traces.formats import TraceFormat, format_names, trace_format
@@ -68,7 +70,7 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
     if text in format_names():
         return read_format(text, "", data)
     if is_cluster_dump(path):
-        return read_format("kubectl", "", path)
+        return _read_dump(path, file_sha256(path))
     if path.is_file():
         refuse_known_file(path, "trace")
         raise InputError("this is a file; a trace is a directory", where=text, hint=OWN_FILES)
@@ -78,6 +80,12 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
         raise InputError("no such trace directory", where=text, hint=named or "see `ksched traces list`")
     hint = did_you_mean(text, known, quoted=False) or _beside(path) or "known: " + (", ".join(known) or "none")
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
+
+
+@lru_cache(maxsize=1)
+def _read_dump(path: Path, digest: str) -> Trace:
+    """Import a cluster dump. Planning and running load it several times; ``digest`` only keys the cache."""
+    return read_format("kubectl", "", path)
 
 
 def read_format(name: str, variant: str = "", data: Path | None = None) -> Trace:

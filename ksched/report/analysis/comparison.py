@@ -31,6 +31,7 @@ from ksched.report.analysis.primary import (
     declared_primary,
     default_primary,
     find_name,
+    leading_metrics,
     named_primary,
 )
 from ksched.report.analysis.work import (
@@ -362,14 +363,14 @@ def _family(
     declared: Sequence[str],
 ) -> list[Key]:
     """Return the primary metrics that have a value in some run, the most important first."""
+    rows = per_run.dropna(subset=["value"])
+    defined = set(zip(rows["metric"], rows["part"], strict=True))
     if declared:
         family = named_primary(declared, known, parts, where=results.where("primary"))
     else:
         timed = any(run.pending_time_meaningful for run in results.finished)
         usual = default_primary(by_pressure(per_run, grid.baseline), timed=timed)
-        family = [*asked_about(results.experiment), *usual]
-    rows = per_run.dropna(subset=["value"])
-    defined = set(zip(rows["metric"], rows["part"], strict=True))
+        family = [*asked_about(results.experiment), *(leading_metrics(defined) or usual)]
     return [key for key in family if key in defined]
 
 

@@ -8,11 +8,12 @@ strict that no small experiment shows anything; choosing the family after lookin
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any
 
 import pandas as pd
 
+from ksched import features
 from ksched.errors import InputError, nearest
 from ksched.report.data.results import Results
 from ksched.report.metrics.registry import Metric
@@ -30,6 +31,12 @@ def asked_about(experiment: Mapping[str, Any]) -> list[Key]:
     about = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
     settings = {**experiment, **(experiment.get("axes") or {})}
     return [(metric, "") for key, metrics in about.items() if settings.get(key) for metric in metrics]
+
+
+def leading_metrics(defined: Container[Key]) -> list[Key]:
+    """Return the metrics with which a feature leads a report, as far as they have values."""
+    names = (name for module in features.modules("report") for name in getattr(module, "LEADING_METRICS", ()))
+    return [(name, "") for name in names if (name, "") in defined]
 
 
 def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:

@@ -10,7 +10,7 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.primary import asked_about
+from ksched.report.analysis.primary import asked_about, leading_metrics
 from ksched.report.page.numbers import Scale, shared_scale
 from ksched.report.page.terms import display_name, name_of
 
@@ -65,7 +65,9 @@ def main_columns(comparison: Comparison) -> list[Column]:
     A replay without times has scheduled pods, utilisation and fragmentation instead.
     """
     busiest = comparison.resources[:1]
-    if comparison.timed:
+    if leading := leading_metrics(comparison.defined):
+        keys = leading
+    elif comparison.timed:
         chosen = {name.rpartition("_")[0] for name, _ in comparison.primary}
         wait = "pending" if "pending" in chosen and "job_wait" not in chosen else "job_wait"
         keys = [(name, "") for name in ("job_completion_mean", f"{wait}_mean", f"{wait}_p99", "makespan")]

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ksched import features
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.grid import joined
@@ -115,6 +116,9 @@ def _untested(comparison: Comparison, row: Row) -> str:
 
 def finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
+    for module in () if comparison.declared else features.modules("report"):
+        if hasattr(module, "finding") and (own := module.finding(comparison)):
+            return str(own)
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     limits = [scope(comparison)] if len(comparison.frame) else []
     best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []

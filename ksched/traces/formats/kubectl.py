@@ -74,6 +74,8 @@ def _read(path: Path, variant: str) -> Trace:
     _warn_of_parts(record, pods, nodes)
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
+    if suspended:
+        record.warn(f"suspended Jobs ({suspended:,}) have no pods, and no room is kept for them")
     facts = {
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),

@@ -1,0 +1,1 @@
+"""Snapshots of Kubernetes clusters: their import, replay and sizing, against independent references."""
