@@ -50,6 +50,11 @@ def node_selector(key, *values):
     return {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, "operator": "In", "values": list(values)}]}]}
 
 
+def cordon(node):
+    taint = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+    node["spec"] = {"unschedulable": True, "taints": [*node["spec"].get("taints", ()), taint]}
+
+
 class Dump:
     """The items of ``kubectl get ... -o json``. Each is a second younger than the one before."""
 
@@ -164,7 +169,8 @@ def random_dump(seed):
     for node in dump.every("Node"):
         name = node["metadata"]["name"]
         node["status"]["images"] = [{"names": ["heavy:1"], "sizeBytes": 900 << 20}] * (draw.random() < 0.3)
-        node["spec"]["unschedulable"] = name == "apps-2" and draw.random() < 0.3
+        if name == "apps-2" and draw.random() < 0.3:
+            cordon(node)
         dump.add("CSINode", name, spec={"drivers": [{"name": DRIVER, "nodeID": name, "allocatable": {"count": 2}}]})
     dump.add("StorageClass", "disk", provisioner=DRIVER, volumeBindingMode="WaitForFirstConsumer")
     dump.daemon_set("logs", nodes + gpus, draw.choice([50, 300]), port=9100)

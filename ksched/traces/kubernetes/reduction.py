@@ -129,7 +129,7 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[str]:
     spec = pod.get("spec") or {}
     if spec.get("resourceClaims"):
         yield "resource claims are left out: pods are placed without their devices"
-    if any(volume.get("ephemeral") for volume in spec.get("volumes") or ()):
+    if any(volume.get("ephemeral") is not None for volume in spec.get("volumes") or ()):
         yield "ephemeral volumes are left out: they count against no limit of a node"
     if spec.get("schedulingGates"):
         yield "scheduling gates are left out: gated pods ask for a node at once"
