@@ -16,6 +16,7 @@ from ksched.objects.resources import CPU, MEMORY, PODS
 from ksched.runs.source import expected_pods
 from ksched.tables import PodView, SpecInfo
 from ksched.traces import Trace
+from ksched.traces.edit.jobs import random_ranks
 from ksched.traces.edit.scaling import free_name
 from ksched.traces.kubernetes.recorded import daemon_pods, daemons, recorded_objects, workload_titles
 from ksched.traces.nodes import cluster_nodes, csi_nodes, node_objects, there_at_start
@@ -138,6 +139,12 @@ class SizedCluster:
                 pools = tuple(sorted({*pools, pool_of[node]}))
             replicas.append(Replica(view, titles[workloads[row]], node, pools))
         return replicas
+
+    def shuffled(self, replicas: Sequence[Replica], seed: int) -> list[Replica]:
+        """Let the workloads arrive in a random order. Those on nodes that pods name keep their lead."""
+        names = list(dict.fromkeys(replica.workload for replica in replicas))
+        ranks = dict(zip(names, random_ranks(len(names), seed).tolist(), strict=True))
+        return sorted(replicas, key=lambda one: -1 if one.node in self._tied else ranks[one.workload])
 
     def keep_first(self, required: Iterable[str], preferred: Iterable[str]) -> None:
         """Order each pool's nodes: these and those that pods name, then one of each zone in turn, the fullest first."""

@@ -10,7 +10,10 @@ import pandas as pd
 
 from ksched.common.nouns import count
 from ksched.objects import Node
+from ksched.sizing.limits import named
 from ksched.sizing.result import Answer, Capacity
+
+_MOST_REASONS = 5
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,8 @@ class PoolAnswer(Answer):
 
     Attributes:
         pools: By name. They are sized without the unplaceable pods.
+        in_any_order: Sizes, by pool, that were also enough when the workloads arrived in two random orders; None if
+            no size was.
         lower_bound: The fewest nodes in all that any policy could need.
         nodes: The nodes at these sizes. Those that have to be added are named after one that they copy.
         placement: The node of each pod, by "namespace/name".
@@ -37,6 +42,7 @@ class PoolAnswer(Answer):
     """
 
     pools: Mapping[str, PoolSize] = field(default_factory=dict)
+    in_any_order: Mapping[str, int] | None = None
     lower_bound: int = 0
     nodes: tuple[Node, ...] = field(default=(), repr=False)
     placement: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -104,13 +110,18 @@ class PoolCapacity(Capacity):
         for name, *numbers, limit in rows:
             cells = (cell.rjust(width) for cell, width in zip(numbers, widths[1:], strict=False))
             yield "  ".join(["", name.ljust(widths[0]), *cells, limit]).rstrip()
+        if answer.in_any_order is None:
+            yield "  If pods arrive in another order, some may stay pending at any size."
+        elif more := [
+            f"{size:,} in {name}" for name, size in answer.in_any_order.items() if size > answer.pools[name].needed
+        ]:
+            yield f"  If pods arrive in another order than by age, that may not do; plan for {', '.join(more)}."
         for title, pods in (("No node at any size", answer.unplaceable), ("No size can save", answer.unsaved)):
             by_reason: dict[str, list[str]] = {}
             for pod, reason in pods.items():
                 by_reason.setdefault(reason, []).append(pod)
             for reason, names in list(by_reason.items())[:_MOST_REASONS]:
-                more = f" and {len(names) - 1:,} more" if len(names) > 1 else ""
-                yield f"  {title}: {names[0]}{more} ({reason})"
+                yield f"  {title}: {named(names, 1)} ({reason})"
             if others := sum(map(len, list(by_reason.values())[_MOST_REASONS:])):
                 yield f"  {title}: {count(others, 'other pod', ',')}, listed in pending.csv"
 
@@ -120,6 +131,3 @@ class PoolCapacity(Capacity):
         answers = self.answers.items()
         rows = [(policy, *pair) for policy, one in answers for pair in (*one.unplaceable.items(), *one.unsaved.items())]
         return pd.DataFrame(rows, columns=["policy", "pod", "reason"])
-
-
-_MOST_REASONS = 5

@@ -1,7 +1,8 @@
 """Find a size for each pool at which every replica has a node, and at which one node fewer in any pool fails.
 
 Pools that share no replica form separate groups, which are searched in the same trials. A search starts at the lower
-bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed.
+bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed. Since
+it also depends on the order in which pods arrive, it is then checked in other orders.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ from ksched.sizing.packing import Packing, Pending
 Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
 """Places replicas on nodes, with a seed for ties."""
 Group = tuple[int, ...]
+OTHER_ORDERS = (-1, -2)
+"""Trials, in place of seeds, in which the workloads arrive in a random order."""
 _Walk = Generator[None, list[Pending], None]
 """Sets the sizes of a group for the next trial, and is sent the group's pending replicas."""
 
@@ -34,6 +37,8 @@ class PoolSizes(NamedTuple):
     total_bound: int
     limits: list[str]
     placement: dict[str, str]
+    in_any_order: Sizes | None
+    """Sizes that were also enough in the other orders of arrival; None if none were found."""
 
 
 class _TooLarge(Exception):
@@ -154,7 +159,8 @@ class PoolSearch:
     def _pending(self, sizes: Sizes, seed: int) -> list[Pending]:
         if (sizes, seed) not in self._results:
             limits.NODES.check(sum(sizes))
-            packing = self._pack(self._cluster.nodes(sizes), self._replicas, seed)
+            replicas = self._cluster.shuffled(self._replicas, -seed) if seed in OTHER_ORDERS else self._replicas
+            packing = self._pack(self._cluster.nodes(sizes), replicas, abs(seed))
             pending = list(packing.pending)
             if seed == self._seeds[0] and not pending:
                 self._placements[sizes] = packing.placement()
@@ -165,8 +171,11 @@ class PoolSearch:
                     one for one in lost if _kind(one.replica) not in self._exempt and self._group(one) not in failing
                 ]
             self._results[sizes, seed] = pending
+            trial = f"order {-seed}" if seed in OTHER_ORDERS else f"seed {seed}"
+            self._progress(f"{sum(sizes):,} nodes, {trial}: {len(_worst(pending)):,} pending")
+            if seed in OTHER_ORDERS:
+                return pending
             self.trials[sizes] = max(self.trials.get(sizes, 0), len(_worst(pending)))
-            self._progress(f"{sum(sizes):,} nodes, seed {seed}: {len(_worst(pending)):,} pending")
             for group in self._groups:
                 own = [one for one in pending if self._group(one) == group]
                 if any(not one.replica.pod.info.pod_affinity or len(own) == len(pending) for one in own):
@@ -176,10 +185,9 @@ class PoolSearch:
     def _group(self, pending: Pending) -> Group:
         return self._group_of[pending.replica.pools[0]] if pending.replica.pools else ()
 
-    def _with_any_seed(self, sizes: Sizes) -> tuple[list[Pending], int]:
+    def _with_any_seed(self, sizes: Sizes, seeds: Sequence[int]) -> tuple[list[Pending], int]:
         """Return the pending replicas of the first seed that has any, and that seed."""
-        seeds = sorted(self._seeds, key=lambda seed: seed != self._unlucky)
-        for seed in seeds:
+        for seed in sorted(seeds, key=lambda seed: seed != self._unlucky):
             if pending := self._pending(sizes, seed):
                 self._unlucky = seed
                 return pending, seed
@@ -221,13 +229,26 @@ class PoolSearch:
                     walk.send(_worst([one for one in pending if self._group(one) == group]))
                 except StopIteration:
                     del walks[group]
-        while (failed := self._with_any_seed(tuple(sizes)))[0]:
-            for group in dict.fromkeys(map(self._group, failed[0])):
-                self._grow([one for one in failed[0] if self._group(one) == group], sizes, failed[1], 1)
+        self._grow_for(self._seeds, sizes)
         while (found := self._limits(sizes)) is None:
             pass
         bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
-        return PoolSizes(tuple(sizes), bounds, total, found, self._placements[tuple(sizes)])
+        answer = tuple(sizes)
+        self._largest = [max(largest, 2 * size) for largest, size in zip(self._largest, sizes, strict=True)]
+        try:
+            self._grow_for(OTHER_ORDERS, sizes)
+        except _TooLarge:
+            sizes = []
+        return PoolSizes(answer, bounds, total, found, self._placements[answer], tuple(sizes) or None)
+
+    def _grow_for(self, seeds: Sequence[int], sizes: list[int]) -> None:
+        """Enlarge pools until nothing is pending with any seed. Steps double once single nodes have not helped."""
+        failures = 0
+        while (failed := self._with_any_seed(tuple(sizes), seeds))[0]:
+            for group in dict.fromkeys(map(self._group, failed[0])):
+                own = [one for one in failed[0] if self._group(one) == group]
+                self._grow(own, sizes, failed[1], 2 ** max(failures - 2, 0))
+            failures += 1
 
     def _walk(self, group: Group, sizes: list[int]) -> _Walk:
         """Grow a group until it fits, and then shrink one pool after the other."""
@@ -272,7 +293,10 @@ class PoolSearch:
                 found.append(bound.reason if bound.nodes else "")
                 continue
             fewer, group = tuple(size - (at == number) for at, size in enumerate(sizes)), self._group_of[number]
-            pending = self._failed.get((group, tuple(fewer[at] for at in group))) or self._with_any_seed(fewer)[0]
+            pending = (
+                self._failed.get((group, tuple(fewer[at] for at in group)))
+                or self._with_any_seed(fewer, self._seeds)[0]
+            )
             if not pending:
                 sizes[number] -= 1
                 return None

@@ -109,10 +109,11 @@ def _search(
 
 
 def _answer(cluster: SizedCluster, search: PoolSearch) -> PoolAnswer:
-    found = search.run()
+    found, names = search.run(), [pool.name for pool in cluster.pools]
     rows = zip(cluster.pools, found.sizes, found.bounds, found.limits, strict=True)
     return PoolAnswer(
         None if search.unplaceable else sum(found.sizes),
+        in_any_order=None if found.in_any_order is None else dict(zip(names, found.in_any_order, strict=True)),
         pools={pool.name: PoolSize(len(pool.nodes), *rest) for pool, *rest in rows},
         lower_bound=found.total_bound,
         nodes=tuple(cluster.nodes(found.sizes)),
