@@ -14,7 +14,8 @@ from ksched.cluster.controllers.apps.deployment import DeploymentController
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
 from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.controllers.jobs.job import JobController, TTLAfterFinishedController
+from ksched.cluster.controllers.jobs.job import JobController
+from ksched.cluster.controllers.jobs.ttl_after_finished import TTLAfterFinishedController
 from ksched.cluster.controllers.lifecycle.disruption import DisruptionController
 from ksched.cluster.controllers.lifecycle.garbagecollector import GarbageCollector
 from ksched.cluster.controllers.lifecycle.podgc import PodGarbageCollector

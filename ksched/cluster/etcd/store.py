@@ -18,7 +18,6 @@ from operator import attrgetter, eq, gt, lt, ne
 from typing import Any, NamedTuple
 
 from ksched.cluster.etcd import errors
-from ksched.cluster.etcd.errors import check_put, check_txn
 from ksched.cluster.etcd.ops import (
     FROM_KEY,
     Compact,
@@ -48,6 +47,7 @@ from ksched.cluster.etcd.ops import (
     TxnResponse,
     WatchBatch,
 )
+from ksched.cluster.etcd.validation import check_put, check_txn
 from ksched.cluster.etcd.watches import Sink, Watch, WatchIndex
 
 MAX_LEASE_TTL = 9_000_000_000

@@ -6,7 +6,8 @@ from ksched.cluster.kubelet.fleet import Kubelets
 from ksched.cluster.kubelet.kubelet import Kubelet
 from ksched.cluster.kubelet.pods.worker import StartUp
 from ksched.cluster.kubelet.runtime.high_level import Containerd, Crio
-from ksched.cluster.kubelet.runtime.registry import Host, Registry
+from ksched.cluster.kubelet.runtime.host import Host
+from ksched.cluster.kubelet.runtime.registry import Registry
 
 __all__ = [
     "Containerd",

@@ -16,7 +16,8 @@ from ksched.cluster.kubelet.kubelet import Kubelet, Listeners
 from ksched.cluster.kubelet.node.status import Heartbeats, is_given_up, report_ready
 from ksched.cluster.kubelet.pods.worker import StartUp
 from ksched.cluster.kubelet.runtime.high_level import runtime_factory
-from ksched.cluster.kubelet.runtime.registry import Host, Registry
+from ksched.cluster.kubelet.runtime.host import Host
+from ksched.cluster.kubelet.runtime.registry import Registry
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.resources import CPU, MEMORY

@@ -8,7 +8,8 @@ import numpy as np
 import pytest
 
 from ksched.traces import load_trace
-from ksched.traces.fgd_order import GoRandom, fgd_order
+from ksched.traces.fgd_order import fgd_order
+from ksched.traces.go_random import GoRandom
 from ksched.traces.replay import InflateProblem, cluster_nodes, inflate
 
 from .factories import trace

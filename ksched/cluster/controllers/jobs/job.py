@@ -1,4 +1,4 @@
-"""The controllers of a Job: run pods until enough have succeeded, then delete it (pkg/controller/job).
+"""The Job controller, which runs pods until enough have succeeded (pkg/controller/job).
 
 Pods of an Indexed Job get the index as annotation and label. Only with the full control plane do they get an
 environment variable and a hostname for it, too: without those they share one spec, which saves time and memory.
@@ -21,7 +21,7 @@ from ksched.cluster.controllers.common.pods import (
     removal_order,
 )
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, if_found, unless_gone
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, unless_gone
 from ksched.cluster.controllers.jobs import indexes
 from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import parse_indexes
@@ -373,41 +373,3 @@ def _restarts_exceed(job: Job, pods: list[Pod], limit: int) -> bool:
         for status in (*pod.status.init_container_statuses, *pod.status.container_statuses)
     )
     return restarts > 0 if limit == 0 else restarts >= limit
-
-
-class TTLAfterFinishedController(Controller):
-    """Deletes Jobs after ``ttlSecondsAfterFinished`` (pkg/controller/ttlafterfinished). Keys are ``namespace/name``."""
-
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
-        self._jobs = context.informer(Job)
-        self._jobs.follow(self._enqueue)
-
-    def _enqueue(self, job: Job) -> None:
-        if self._left(job) is not None:
-            self.queue.add(job.key)
-
-    def _left(self, job: Job) -> int | None:
-        """Return the ns until the Job expires, or None if it is unfinished, is being deleted or has no TTL."""
-        condition, ttl = finished_condition(job), job.spec.ttl_seconds_after_finished
-        if ttl is None or condition is None or not condition.last_transition_time or job.metadata.deletion_timestamp:
-            return None
-        return self._clock.parse(condition.last_transition_time) + ttl * SECOND - self._kernel.now
-
-    def sync(self, key: str) -> Steps:
-        """Delete an expired Job, or requeue it for its expiry."""
-        namespace, _, name = key.partition("/")
-        job = self._jobs.get(namespace, name)
-        if job is None or not self._too_old(job):
-            return
-        # The informer may be stale: reread before an irreversible action.
-        fresh = yield from if_found(self._client.get, Job, namespace, name)
-        if fresh is None or not self._too_old(fresh):
-            return
-        yield from if_found(self._client.delete, Job, namespace, name, uid=fresh.metadata.uid, propagation="Foreground")
-
-    def _too_old(self, job: Job) -> bool:
-        left = self._left(job)
-        if left is not None and left > 0:
-            self.queue.add_after(job.key, left)
-        return left is not None and left <= 0

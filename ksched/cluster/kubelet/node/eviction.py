@@ -15,7 +15,7 @@ from ksched.cluster.kubelet.node.image_manager import ImageManager
 from ksched.cluster.kubelet.node.status import DISK_PRESSURE, MEMORY_PRESSURE, NodeStatusManager
 from ksched.cluster.kubelet.pods.worker import PodWorker
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
-from ksched.cluster.kubelet.runtime.registry import resource
+from ksched.cluster.kubelet.runtime.host import resource
 from ksched.cluster.priorities import KUBELET
 from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod

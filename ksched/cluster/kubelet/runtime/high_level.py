@@ -13,8 +13,8 @@ from ksched.cluster.kubelet.runtime.cri import (
     PodSandbox,
     RuntimeContainer,
 )
+from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.kubelet.runtime.image_store import ImageStore
-from ksched.cluster.kubelet.runtime.registry import Host
 from ksched.cluster.kubelet.runtime.runc import SIGKILL, SIGTERM, PacedRunc, Runc
 from ksched.cluster.priorities import END, KUBELET
 from ksched.errors import InputError, KschedError, nearest

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from ksched.cluster.kubelet.runtime.cri import Image, Layer
-from ksched.cluster.kubelet.runtime.registry import Host
+from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.priorities import KUBELET
 from ksched.sim.kernel import SECOND
 

@@ -1,4 +1,4 @@
-"""The environment of a container runtime: its host, and the image registry, whose bandwidth all nodes share."""
+"""The image registry, whose bandwidth all nodes share."""
 
 from __future__ import annotations
 
@@ -8,21 +8,17 @@ from collections.abc import Callable
 from functools import lru_cache
 from itertools import accumulate
 from statistics import NormalDist
-from typing import Final, NamedTuple, Self
+from typing import Final
 
 from pydantic import Field
 
-from ksched.cluster.kubelet.config import Amount, RuntimeConfig
-from ksched.cluster.kubelet.execution.processes import Processes
+from ksched.cluster.kubelet.config import Amount
 from ksched.cluster.kubelet.runtime.cri import Image, Layer
 from ksched.cluster.priorities import KUBELET
 from ksched.common.options import Options
 from ksched.common.randomness import keyed_uniform
-from ksched.objects.core.node import Node
-from ksched.sim.delays import Delay, Sampler
 from ksched.sim.fair_share import UNLIMITED, FairShare, Transfer
 from ksched.sim.kernel import Kernel
-from ksched.sim.streams import Streams
 
 _STANDARD: Final = NormalDist()
 _OWN_LAYERS: Final = (0.6, 0.3, 0.1)
@@ -157,47 +153,3 @@ class Registry:
         transfer = self._sending.send(node, size, self._node_bandwidth, arrived)
         if transfer is not None:
             self._failures[transfer] = then
-
-
-class Host(NamedTuple):
-    """A machine: its ``node`` name, ``disk`` size in bytes and preloaded ``images``."""
-
-    node: str
-    disk: int
-    images: tuple[Image, ...]
-    kernel: Kernel
-    streams: Streams
-    config: RuntimeConfig
-    processes: Processes
-    registry: Registry
-
-    @classmethod
-    def of(
-        cls,
-        node: Node,
-        kernel: Kernel,
-        streams: Streams,
-        config: RuntimeConfig,
-        processes: Processes,
-        registry: Registry,
-    ) -> Self:
-        """Build a host from a Node object."""
-        disk = resource(node, "ephemeral-storage")
-        images = tuple(
-            Image(name, (Layer(image.names[0], image.size_bytes or 0),))
-            for image in node.status.images
-            for name in image.names
-        )
-        return cls(
-            node.name, registry.disk if disk is None else disk, images, kernel, streams, config, processes, registry
-        )
-
-    def sampler(self, delay: Delay, call: str) -> Sampler:
-        """Return a latency sampler for a runtime ``call`` on this node."""
-        return Sampler(delay, self.streams, f"runtime/{self.node}/{call}")
-
-
-def resource(node: Node, name: str) -> int | None:
-    """Return the node's capacity of a resource, or None if it reports none."""
-    amount = node.status.capacity.get(name) or node.status.allocatable.get(name)
-    return None if amount is None else amount.value()

@@ -9,7 +9,7 @@ from typing import Final
 from ksched.cluster.kubelet.execution.behavior import Behavior, Used, behavior_of
 from ksched.cluster.kubelet.execution.metrics import limited
 from ksched.cluster.kubelet.runtime.cri import CREATED, EXITED, RUNNING, START_ERROR, RuntimeContainer
-from ksched.cluster.kubelet.runtime.registry import Host
+from ksched.cluster.kubelet.runtime.host import Host
 from ksched.cluster.priorities import END
 from ksched.errors import InputError
 from ksched.objects.machinery.quantity import Quantity
