@@ -20,7 +20,7 @@ from ksched.errors import short_path
 if TYPE_CHECKING:
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
-    from ksched.report.analysis.precision import Target
+    from ksched.report.analysis.precision import PrecisionTarget
 
 console = Console(stderr=True)
 out = Console()
@@ -158,7 +158,7 @@ def exiting_on_interrupt() -> Iterator[None]:
         raise typer.Exit(130) from None
 
 
-def _run(plan: Plan, output: Path | None, target: Target | None = None, **options: Any) -> Sweep:
+def _run(plan: Plan, output: Path | None, target: PrecisionTarget | None = None, **options: Any) -> Sweep:
     """Check the user's plugins, run a plan with the ``options`` of run_plan, and print how many runs were made."""
     from ksched.experiments.sweep import default_output, run_plan
     from ksched.result_directory.layout import ResultDirectory
@@ -182,7 +182,7 @@ def _run(plan: Plan, output: Path | None, target: Target | None = None, **option
     return sweep
 
 
-def _until(target: Target, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
+def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
     """Run batches of seeds until the intervals are narrow enough."""
     from ksched.experiments.file import SEED
     from ksched.experiments.sweep import run_in_batches

@@ -21,7 +21,7 @@ from typing import Any
 from ksched.errors import InputError, KschedError
 from ksched.experiments.executors import Executor
 from ksched.experiments.worker import OnProgress, Task, at_most_every
-from ksched.runs.run_spec import Outcome
+from ksched.runs.run_spec import RunOutcome
 
 _IN_FLIGHT_PER_WORKER = 2
 """One run to compute and one to go on with; 100,000 runs do not sit in the scheduler."""
@@ -94,7 +94,7 @@ class DaskCluster(Executor):
         self._group = task.spec.group
         future.add_done_callback(self._ended.put)
 
-    def completed(self, on_progress: OnProgress) -> list[Outcome]:
+    def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
         """Return the tasks that the Dask scheduler reports as finished."""
         outcomes = []
         with contextlib.suppress(queue.Empty):
@@ -110,15 +110,15 @@ class DaskCluster(Executor):
             self._workers()  # the last one may have left while runs were submitted
         return outcomes
 
-    def _outcome(self, future: Any) -> Outcome:
+    def _outcome(self, future: Any) -> RunOutcome:
         from distributed import KilledWorker
 
         run_id = self._futures.pop(future)
         # A run is cancelled if the scheduler forgot it, for example because it was restarted.
         if future.status == "cancelled" or isinstance(error := future.exception(), KilledWorker):
-            return Outcome(run_id, "lost")
+            return RunOutcome(run_id, "lost")
         if error is None:
-            outcome: Outcome = future.result()
+            outcome: RunOutcome = future.result()
             return outcome
         if isinstance(error, KschedError):
             raise error
@@ -139,7 +139,7 @@ class DaskCluster(Executor):
         self._client.close()
 
 
-def _do(task: Task, topic: str) -> Outcome:
+def _do(task: Task, topic: str) -> RunOutcome:
     """Runs in a Dask worker."""
     from distributed import get_worker
 

@@ -14,7 +14,7 @@ from typing import Any
 from ksched.errors import InputError
 from ksched.experiments.worker import OnProgress, Task, at_most_every
 from ksched.experiments.worker_process import SPAWN, begin_worker
-from ksched.runs.run_spec import Outcome
+from ksched.runs.run_spec import RunOutcome
 
 _POLL_S = 0.2
 _REPORT_EVERY_S = 0.2
@@ -38,7 +38,7 @@ class Executor(AbstractContextManager["Executor"]):
         """Take a task."""
 
     @abstractmethod
-    def completed(self, on_progress: OnProgress) -> list[Outcome]:
+    def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
         """Return the outcomes since the last call, waiting briefly if there are none.
 
         A task whose process died is an outcome "lost". Raises what a task raised: results that cannot be written.
@@ -68,7 +68,7 @@ class ThisProcess(Executor):
         """Keep it until :meth:`completed` is called."""
         self._waiting = task
 
-    def completed(self, on_progress: OnProgress) -> list[Outcome]:
+    def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
         """Do the waiting task."""
         if self._waiting is None:
             return []
@@ -102,7 +102,7 @@ class Processes(Executor):
         process.start(task)
         self._busy[process.connection] = process
 
-    def completed(self, on_progress: OnProgress) -> list[Outcome]:
+    def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
         """Read what the processes say."""
         outcomes = []
         for connection in wait(list(self._busy), timeout=_POLL_S):
@@ -124,7 +124,7 @@ class Processes(Executor):
                 outcomes.append(message)
         return outcomes
 
-    def _lost(self, process: _Process) -> Outcome:
+    def _lost(self, process: _Process) -> RunOutcome:
         del self._busy[process.connection]
         process.kill()
         if not process.ready:
@@ -134,7 +134,7 @@ class Processes(Executor):
                     "worker processes crashed during start-up",
                     hint="see their output above, or use -j 1 to run in this process",
                 )
-        return Outcome(process.run_id, "lost")
+        return RunOutcome(process.run_id, "lost")
 
     def __exit__(self, *_: object) -> None:
         for process in (*self._idle, *self._busy.values()):

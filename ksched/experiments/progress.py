@@ -12,7 +12,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from ksched.common.terminal import Console
 from ksched.experiments.plan import Plan
 from ksched.experiments.runner import Watcher
-from ksched.runs.run_spec import Outcome
+from ksched.runs.run_spec import RunOutcome
 
 _LOG_EVERY_S = 10.0
 _RATE_OVER_S = 5.0
@@ -69,7 +69,7 @@ class ConsoleWatcher(Watcher):
         self._fractions[run_id] = (done, total)
         self.tick()
 
-    def finished(self, outcome: Outcome) -> None:
+    def finished(self, outcome: RunOutcome) -> None:
         """A run has ended."""
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ksched.experiments.executors import Executor
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task, record_failure
-from ksched.runs.run_spec import Outcome, RunSpec, Simulate
+from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
 _POLL_S = 0.2
 LOSSES_ALLOWED = 1
@@ -26,7 +26,7 @@ class Watcher:
     """A receiver of sweep progress. This one shows nothing; see ksched.experiments.progress."""
 
     def running(self, run_id: str, done: int, total: int) -> None: ...
-    def finished(self, outcome: Outcome) -> None: ...
+    def finished(self, outcome: RunOutcome) -> None: ...
     def waiting(self, reason: str) -> None: ...
     def tick(self) -> None: ...
 
@@ -42,7 +42,7 @@ class SweepResult:
     def __str__(self) -> str:
         return f"{len(self.done)} runs done, {len(self.kept)} kept, {len(self.failed)} failed"
 
-    def add(self, outcome: Outcome) -> None:
+    def add(self, outcome: RunOutcome) -> None:
         """File one outcome."""
         if outcome.status == "failed":
             self.failed[outcome.run_id] = outcome.message
@@ -81,7 +81,7 @@ def run_all(
 
 def _outcomes(
     specs: Sequence[RunSpec], store: ResultStore, simulate: Simulate, executor: Executor, watcher: Watcher
-) -> Iterator[Outcome]:
+) -> Iterator[RunOutcome]:
     """Yield each run's final outcome. Until then it waits, the executor has it, or another process has."""
     waiting, losses = WaitingRuns(), Counter[str]()
     running: dict[str, RunSpec] = {}
@@ -89,7 +89,7 @@ def _outcomes(
     for spec in specs:
         if store.state(spec.run_id) == "done":
             store.relabel(spec.run_id, spec.axes)
-            yield Outcome(spec.run_id, "kept")
+            yield RunOutcome(spec.run_id, "kept")
         else:
             waiting.add(spec)
     while waiting or running or elsewhere:
@@ -116,7 +116,7 @@ def _outcomes(
             else:
                 message = "the worker process died twice during this run (it crashed, ran out of memory, or was killed)"
                 record_failure(spec, store, message, message + "\n")
-                yield Outcome(spec.run_id, "failed", message)
+                yield RunOutcome(spec.run_id, "failed", message)
         watcher.tick()
 
 

@@ -14,7 +14,7 @@ from ksched.experiments.identity import installed_ksched
 from ksched.experiments.store import Claimed, ResultStore, pretty_json
 from ksched.experiments.worker_process import release_memory
 from ksched.result_directory.layout import SCHEMA_VERSION
-from ksched.runs.run_spec import Outcome, Progress, RunOutput, RunSpec, Simulate
+from ksched.runs.run_spec import Progress, RunOutcome, RunOutput, RunSpec, Simulate
 
 try:
     import resource
@@ -34,7 +34,7 @@ class Task:
     store: ResultStore
     simulate: Simulate
 
-    def __call__(self, on_progress: OnProgress) -> Outcome:
+    def __call__(self, on_progress: OnProgress) -> RunOutcome:
         """Do the run here, unless it is done.
 
         A simulation that fails is recorded; a result that cannot be written raises.
@@ -43,10 +43,10 @@ class Task:
         try:
             with store.claim(spec.run_id):
                 if store.state(spec.run_id) == "done":
-                    return Outcome(spec.run_id, "kept")
+                    return RunOutcome(spec.run_id, "kept")
                 return _run(spec, store, self.simulate, partial(on_progress, spec.run_id))
         except Claimed:
-            return Outcome(spec.run_id, "busy")
+            return RunOutcome(spec.run_id, "busy")
 
 
 def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:
@@ -63,7 +63,7 @@ def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:
     return progress
 
 
-def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progress) -> Outcome:
+def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progress) -> RunOutcome:
     wall, cpu = time.perf_counter(), time.process_time()
     spec = replace(spec, folder=store.new_folder(spec.run_id))
     try:
@@ -72,13 +72,13 @@ def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progre
     except (Exception, SystemExit) as error:
         message = describe(error)
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
-        return Outcome(spec.run_id, "failed", message, time.perf_counter() - wall)
+        return RunOutcome(spec.run_id, "failed", message, time.perf_counter() - wall)
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     release_memory()  # before Parquet is written, which takes memory too
     store.commit(spec.run_id, _finished_facts(spec, output), output.tables)
     store.write(store.timing_file(spec.run_id), pretty_json(_timing(output, wall, cpu)))
     release_memory()
-    return Outcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
+    return RunOutcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
 
 
 def _simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:

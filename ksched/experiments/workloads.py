@@ -70,7 +70,7 @@ class TraceSummary:
 
 
 @dataclass(frozen=True)
-class Workload:
+class RunWorkload:
     """A run's trace, its resolved replay options, its ``config["replicate"]`` if it has one, and its seed."""
 
     trace: TraceSummary
@@ -84,13 +84,13 @@ class Workloads:
 
     def __init__(self, folder: Path, data: Path | None) -> None:
         self._folder = folder
-        self._resolved: dict[str, Workload] = {}
+        self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
         self._summary = cache(self._summarize)
         self.nodes = cache(self._all_nodes)
 
-    def resolve(self, fragment: Fragment, seed: int) -> Workload:
+    def resolve(self, fragment: Fragment, seed: int) -> RunWorkload:
         """Return the workload of a cell; raise InputError if the fragment or its trace is invalid."""
         keys = [canonical_json([fragment.data, one]) for one in (None, seed)]
         found = self._resolved.get(keys[0]) or self._resolved.get(keys[1]) or self._resolve(fragment, seed)
@@ -115,7 +115,7 @@ class Workloads:
         trace = self.load(summary)
         return [*cluster_nodes(trace), *later_nodes(trace)]
 
-    def _resolve(self, fragment: Fragment, seed: int) -> Workload:
+    def _resolve(self, fragment: Fragment, seed: int) -> RunWorkload:
         model = validated(TraceFragment, fragment)
         if sum(source is not None for source in (model.path, model.name, model.generate)) != 1:
             raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=fragment.where())
@@ -130,7 +130,7 @@ class Workloads:
                 where=fragment.where(("replay", "estimates")),
                 hint="use source run-time, with an error, or history",
             )
-        whole = Workload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()), seed)
+        whole = RunWorkload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
             return whole if options is None else self._replicate(whole, options, seed)
 
@@ -163,7 +163,7 @@ class Workloads:
             pods=trace.pods.num_rows,
         )
 
-    def _replicate(self, whole: Workload, options: ReplicateOptions, seed: int) -> Workload:
+    def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:
         summary, trace = whole.trace, self.load(whole.trace)
         timed = whole.replay["mode"] == "timestamp"
         if not timed and (not options.draws or options.warm_up is not None):
@@ -189,7 +189,7 @@ class Workloads:
                 f"the horizon ends the run during the warm-up ({label})", hint="raise it, or shorten warm_up"
             )
         replicate = {"kind": kind, "index": seed, "label": label, "measure_from_us": start, "measure_to_us": end}
-        return Workload(summary, whole.replay, seed, replicate)
+        return RunWorkload(summary, whole.replay, seed, replicate)
 
 
 def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:

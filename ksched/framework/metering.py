@@ -38,7 +38,7 @@ def override_methods(plugin: Any, methods: Mapping[str, Callable[..., Any]]) -> 
 
 
 @dataclass(slots=True)
-class Cell:
+class PluginMeter:
     """One plugin at one point. ``needed`` and ``computed`` count rows where results are cached, else 0."""
 
     plugin: str
@@ -58,7 +58,7 @@ class Meter:
 
     def __init__(self, framework: Framework) -> None:
         self._framework = framework
-        self._cells: dict[tuple[str, str], Cell] = {}
+        self._cells: dict[tuple[str, str], PluginMeter] = {}
         self._inner_ns: list[int] = []
         """For each call in progress, outermost first, the time of the plugin calls inside it."""
         for plugin in framework.plugins.values():
@@ -73,10 +73,10 @@ class Meter:
         }
         override_methods(plugin, methods)
 
-    def _cell(self, plugin: str, point: str) -> Cell:
-        return self._cells.setdefault((plugin, point), Cell(plugin, point))
+    def _cell(self, plugin: str, point: str) -> PluginMeter:
+        return self._cells.setdefault((plugin, point), PluginMeter(plugin, point))
 
-    def _timed(self, method: Callable[..., Any], cell: Cell) -> Callable[..., Any]:
+    def _timed(self, method: Callable[..., Any], cell: PluginMeter) -> Callable[..., Any]:
         inner = self._inner_ns
 
         @wraps(method)  # some hooks are recognized by their parameter names

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 from ksched.errors import InputError
 from ksched.framework.explain.explanation import Explanation
 from ksched.inspection.explain import RunExplainer
-from ksched.inspection.recorded_choices import Choice, RecordedChoices, Streak, recall
+from ksched.inspection.recorded_choices import RecordedChoice, RecordedChoices, Streak, recall
 from ksched.inspection.reopen import RecordedRun, cells_of, check_known, find_run, open_directory, read_table
 from ksched.inspection.specs import check_experiment_exists, fallback_note
 from ksched.inspection.stored_explanation import StoredExplanation
@@ -115,8 +115,8 @@ class DecisionDiff:
     """
 
     numbers: tuple[int | None, int | None]
-    a: Choice | None
-    b: Choice | None
+    a: RecordedChoice | None
+    b: RecordedChoice | None
     rows: tuple[Row, ...] = ()
     state: Mapping[str, tuple[dict[str, int], dict[str, int]]] = field(default_factory=dict)
     notes: tuple[str, ...] = ()

@@ -54,7 +54,7 @@ from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import SPAWN, begin_worker
 from ksched.inspection.diff import Row, compared
 from ksched.inspection.explain import RunExplainer
-from ksched.inspection.recorded_choices import Choice, RecordedChoices, bindings, recall
+from ksched.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
 from ksched.inspection.reopen import RecordedRun, cells_of, check_known, read_table
 from ksched.result_directory.layout import ResultDirectory, read_json
 
@@ -255,7 +255,9 @@ def _divergence(
     run: RecordedRun, baseline: RunExplainer, choices: tuple[RecordedChoices, RecordedChoices], number: int
 ) -> Divergence:
     mine, other = (side.at(number) for side in choices)
-    shown = mine or other or Choice(0, "", 0, "", None)  # one run has ended, and the other only repeats failures
+    shown = (
+        mine or other or RecordedChoice(0, "", 0, "", None)
+    )  # one run has ended, and the other only repeats failures
     choice = number, shown.t_us, shown.pod, shown.attempt, mine.node if mine else None, other.node if other else None
     note = _note(mine, other)
     for name, side in zip(("the policy", "the baseline"), choices, strict=True):
@@ -277,7 +279,7 @@ def _divergence(
     return Divergence(*choice, nodes=len(a.nodes), feasible=feasible, note=note, rows=rows)
 
 
-def _note(mine: Choice | None, other: Choice | None) -> str:
+def _note(mine: RecordedChoice | None, other: RecordedChoice | None) -> str:
     """Return why two decisions are not comparable node by node; "" if they are."""
     if mine is None or other is None:
         return f"{'the policy' if mine is None else 'the baseline'} makes no further decision"

@@ -41,7 +41,7 @@ NOT_REPRODUCED = (
 )
 
 
-class Choice(NamedTuple):
+class RecordedChoice(NamedTuple):
     """The columns of the table ``decisions`` that say what was chosen, for whom and when."""
 
     t_us: int
@@ -58,7 +58,7 @@ class Streak(NamedTuple):
     """A stored decision, its ``seq``, and the number of identical attempts that it stands for."""
 
     number: int
-    choice: Choice
+    choice: RecordedChoice
     length: int
 
     @property
@@ -88,12 +88,16 @@ class RecordedChoices:
     @classmethod
     def read(cls, folder: Path) -> RecordedChoices:
         """Open the table ``decisions`` of a run's folder. Raises InputError if it cannot be read."""
-        choices = cls({name: [] for name in Choice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder))
+        choices = cls(
+            {name: [] for name in RecordedChoice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder)
+        )
 
         @lru_cache(maxsize=1)
         def group(index: int) -> pa.Table:
             with open_table(folder, "decisions") as file:
-                return file.read_row_group(index, ["seq", *Choice._fields, *_MEASURES, "count"]).combine_chunks()
+                return file.read_row_group(
+                    index, ["seq", *RecordedChoice._fields, *_MEASURES, "count"]
+                ).combine_chunks()
 
         with open_table(folder, "decisions") as file:
             stored = file.metadata
@@ -109,7 +113,7 @@ class RecordedChoices:
         """Open the decisions of a run, stored or recovered."""
         choices = cls.read(run.folder)
         if run.recalled is not None:
-            table = run.recalled.select(["seq", *Choice._fields, *_MEASURES, "count"]).combine_chunks()
+            table = run.recalled.select(["seq", *RecordedChoice._fields, *_MEASURES, "count"]).combine_chunks()
             choices._group = lambda index: table
             choices.total, choices.is_counted = pc.sum(table["count"]).as_py() or 0, True
         return choices
@@ -122,7 +126,7 @@ class RecordedChoices:
         for group in self._groups(first_group):
             for batch in (group if pod is None else group.filter(pc.equal(group["pod"], pod))).to_batches(1024):
                 columns = batch.to_pydict()
-                choices = map(Choice, *(columns[name] for name in Choice._fields))
+                choices = map(RecordedChoice, *(columns[name] for name in RecordedChoice._fields))
                 yield from map(Streak, columns["seq"], choices, columns.get("count") or [1] * len(batch))
 
     def _row(self, number: int) -> dict[str, Any] | None:
@@ -132,10 +136,10 @@ class RecordedChoices:
         rows = group.slice(np.searchsorted(group["seq"].to_numpy(), number), 1).to_pylist()
         return rows[0] if rows and rows[0]["seq"] == number else None
 
-    def at(self, number: int) -> Choice | None:
+    def at(self, number: int) -> RecordedChoice | None:
         """Return the decision with this ``seq``, or None if it has no row."""
         row = self._row(number)
-        return None if row is None else Choice(*map(row.__getitem__, Choice._fields))
+        return None if row is None else RecordedChoice(*map(row.__getitem__, RecordedChoice._fields))
 
     def about(self, pod: str) -> list[Streak]:
         """List the stored decisions about a pod. Raises InputError if there are none."""
@@ -168,14 +172,14 @@ class RecordedChoices:
         row = self._row(number)
         if row is None and number < self.total and decision.node is None:
             return  # a counted repeat
-        made = Choice(
+        made = RecordedChoice(
             decision.time_ns // 1000 + self.offset_us,
             decision.pod.key,
             decision.attempt,
             decision.outcome.value,
             decision.node,
         )
-        if row is None or made != tuple(row[name] for name in Choice._fields):
+        if row is None or made != tuple(row[name] for name in RecordedChoice._fields):
             raise self.mismatch(number, f"{made}, recorded {self.at(number) or 'nothing'}")
         for name in _MEASURES:
             if name in row and getattr(decision, name) != row[name]:
@@ -183,7 +187,7 @@ class RecordedChoices:
 
     def first_difference(self, other: RecordedChoices) -> int | None:
         """Return the ``seq`` of the first decision that the tables show to differ, or None."""
-        names, start = ["seq", *Choice._fields], 0
+        names, start = ["seq", *RecordedChoice._fields], 0
         for mine, theirs in zip(self._groups(), other._groups(), strict=False):
             if not mine.select(names).equals(theirs.select(names)):
                 break

@@ -24,7 +24,7 @@ from ksched.live.clock import RealKernel
 from ksched.live.connection import JSON, MERGE_PATCH, Backoff, Connection, Unreachable
 from ksched.live.diagnostics import describe
 from ksched.live.parsing import Parser
-from ksched.live.watches import Send, Source, Watches, key_of, path_of
+from ksched.live.watches import Send, Watches, WatchSource, key_of, path_of
 from ksched.objects import KubeObject, Pod
 from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.sim.streams import Streams
@@ -178,7 +178,7 @@ class RemoteApi(Watches):
         subresource: str | None,
         uid: str | None,
     ) -> K:
-        path, source, key = path_of(cls, namespace, name), Source.of(cls), key_of(cls, namespace, name)
+        path, source, key = path_of(cls, namespace, name), WatchSource.of(cls), key_of(cls, namespace, name)
         target = f"{path}/{subresource}" if subresource else path
         current, conflicts = cast("K | None", self._last[source].get(key)), 0
         while True:
@@ -199,7 +199,7 @@ class RemoteApi(Watches):
                 return stored
 
     def _parsed(self, cls: type[K], document: dict[str, Any]) -> K:
-        obj = self._parse(Source.of(cls), document)
+        obj = self._parse(WatchSource.of(cls), document)
         if obj is None:
             raise internal(f"the stored {cls.KIND} cannot be parsed")
         return cast(K, obj)
@@ -260,7 +260,7 @@ def _timed(condition: Condition, before: Condition | None) -> Condition:
 
 
 Change = Callable[[Pod], Pod]
-_PODS = Source.of(Pod)
+_PODS = WatchSource.of(Pod)
 
 
 class Rehearsal(RemoteApi):
@@ -278,11 +278,11 @@ class Rehearsal(RemoteApi):
 
     def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> Any:
         """Watch the cluster, including the pod changes that the dry run withholds."""
-        if Source.of(cls, selection) == _PODS:
+        if WatchSource.of(cls, selection) == _PODS:
             self._send = send
         return super().watch(cls, selection, revision, send)
 
-    def _parse(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+    def _parse(self, source: WatchSource, document: dict[str, Any]) -> KubeObject | None:
         pod = super()._parse(source, document)
         if source == _PODS and isinstance(pod, Pod):
             uid = pod.metadata.uid or ""
@@ -292,7 +292,7 @@ class Rehearsal(RemoteApi):
                 pod = change(pod)
         return pod
 
-    def _deleted(self, source: Source, uid: str) -> None:
+    def _deleted(self, source: WatchSource, uid: str) -> None:
         super()._deleted(source, uid)
         self._changes.pop(uid, None)
         self._evicted.discard(uid)

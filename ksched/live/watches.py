@@ -28,14 +28,14 @@ _ABSENT = "0"
 """The revision of the list of a kind that is not served or may not be read."""
 
 
-class Source(NamedTuple):
+class WatchSource(NamedTuple):
     """The objects of a kind that match a field selector."""
 
     cls: type[KubeObject]
     selector: str = ""
 
     @classmethod
-    def of(cls, kind: type[KubeObject], selection: Selection | None = None) -> Source:
+    def of(cls, kind: type[KubeObject], selection: Selection | None = None) -> WatchSource:
         """Return the source of an informer; by default of the scheduler's main informer for the kind."""
         if selection is None:
             return cls(kind, NOT_FINISHED if kind is Pod else "")
@@ -63,9 +63,9 @@ class Watches:
         self._tasks = tasks
         self._parser = parser
         self._warn = warn
-        self._pending_lists: list[tuple[Source, Then]] = []
-        self._listed: set[Source] = set()
-        self._last: defaultdict[Source, dict[str, KubeObject]] = defaultdict(dict)
+        self._pending_lists: list[tuple[WatchSource, Then]] = []
+        self._listed: set[WatchSource] = set()
+        self._last: defaultdict[WatchSource, dict[str, KubeObject]] = defaultdict(dict)
         """Every object as it was last read, by key."""
 
     # -- lists ------------------------------------------------------------------------------------------------
@@ -74,7 +74,7 @@ class Watches:
         """Answer concurrent list requests together, so that a starting scheduler never decides on a partial view."""
         if not self._pending_lists:
             self._tasks.create_task(self._answer_lists())
-        self._pending_lists.append((Source.of(cls, selection), then))
+        self._pending_lists.append((WatchSource.of(cls, selection), then))
 
     async def _answer_lists(self) -> None:
         pending, self._pending_lists = self._pending_lists, []
@@ -82,7 +82,7 @@ class Watches:
         for (_, then), listed in zip(pending, found, strict=True):
             self.kernel.call(then, listed, None)
 
-    async def _list(self, source: Source) -> ObjectList:
+    async def _list(self, source: WatchSource) -> ObjectList:
         """List until it succeeds. A kind other than pods and nodes that was never readable counts as empty."""
         backoff, cls = Backoff(), source.cls
         while True:
@@ -111,7 +111,7 @@ class Watches:
         else:
             self._warn(f"scheduling without {cls.PLURAL}: the cluster does not serve them in {cls.API_VERSION}")
 
-    async def _pages(self, source: Source) -> ObjectList:
+    async def _pages(self, source: WatchSource) -> ObjectList:
         query = {**source.query, "limit": _PAGE}
         items: list[KubeObject] = []
         while True:
@@ -130,7 +130,7 @@ class Watches:
 
     def watch(self, cls: type[KubeObject], selection: Selection, revision: int, send: Send) -> asyncio.Task[None]:
         """Send every change after ``revision``, and an ERROR when the informer has to list again."""
-        source = Source.of(cls, selection)
+        source = WatchSource.of(cls, selection)
         if str(revision) == _ABSENT:
             return self._tasks.create_task(self._await_access(source, send))
         return self._tasks.create_task(self._follow(source, str(revision), send))
@@ -139,7 +139,7 @@ class Watches:
         """End a watch."""
         watcher.cancel()
 
-    async def _await_access(self, source: Source, send: Send) -> None:
+    async def _await_access(self, source: WatchSource, send: Send) -> None:
         while True:
             await asyncio.sleep(_RECHECK_S)
             with suppress(ApiError):
@@ -148,7 +148,7 @@ class Watches:
                 self.kernel.call(send, WatchEvent(ERROR, gone(0, 0)))
                 return
 
-    async def _follow(self, source: Source, revision: str, send: Send) -> None:
+    async def _follow(self, source: WatchSource, revision: str, send: Send) -> None:
         backoff, was_cut = Backoff(), False
         while True:
             try:
@@ -174,7 +174,7 @@ class Watches:
                 return
             await backoff.wait()
 
-    def _received(self, source: Source, event: Mapping[str, Any], send: Send) -> None:
+    def _received(self, source: WatchSource, event: Mapping[str, Any], send: Send) -> None:
         obj, meta = self._read(source, event["object"]), event["object"]["metadata"]
         if obj is not None and event["type"] != DELETED:
             self.kernel.call(send, WatchEvent(event["type"], obj))
@@ -186,16 +186,16 @@ class Watches:
         if event["type"] == DELETED:
             self._deleted(source, meta.get("uid", ""))
 
-    def _deleted(self, source: Source, uid: str) -> None:
+    def _deleted(self, source: WatchSource, uid: str) -> None:
         self._parser.forget(uid)
 
-    def _read(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+    def _read(self, source: WatchSource, document: dict[str, Any]) -> KubeObject | None:
         obj = self._parse(source, document)
         if obj is not None:
             self._last[source][obj.key] = obj
         return obj
 
-    def _parse(self, source: Source, document: dict[str, Any]) -> KubeObject | None:
+    def _parse(self, source: WatchSource, document: dict[str, Any]) -> KubeObject | None:
         meta = document["metadata"]
         last = self._last[source].get(key_of(source.cls, meta.get("namespace"), meta["name"]))
         return self._parser.parse(source.cls, document, last)

@@ -20,7 +20,7 @@ from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
-from ksched.play.record import Observer, Record, Request
+from ksched.play.record import HistoryRecorder, Record, Request
 from ksched.play.remarks import (
     inactive_autoscalers,
     invalid_loads,
@@ -107,7 +107,7 @@ def _play(file: Play, cell: Cell) -> Record:
         where=cell.cluster.where,
         on_request=lambda *request: record.requests.append(Request(*request)),
     )
-    Observer(cluster, record)
+    HistoryRecorder(cluster, record)
     _await_registration(cluster)
     last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {(type(node), node.key): node for node in nodes}
     for step in others:

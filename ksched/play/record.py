@@ -85,7 +85,7 @@ _OURS = ("kubernetes.io", "ksched.dev", "karpenter.sh")
 """Domains of the labels that every node has."""
 
 
-class Observer:
+class HistoryRecorder:
     """Records a cluster's history from its creation on."""
 
     def __init__(self, cluster: Cluster, record: Record) -> None:

@@ -121,7 +121,7 @@ Simulate = Callable[[RunSpec, Progress], RunOutput]
 
 
 @dataclass(frozen=True)
-class Outcome:
+class RunOutcome:
     """The final status of a run. "busy": another process holds its claim; "lost": the process that computed it died."""
 
     run_id: str

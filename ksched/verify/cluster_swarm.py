@@ -29,7 +29,7 @@ from ksched.sim.streams import Streams
 from ksched.verify.cluster_invariants import check
 from ksched.verify.cluster_record import ComponentSpy, Record
 from ksched.verify.cluster_users import ZONES, Users
-from ksched.verify.swarm import Outcome, run_and_report, violation_of
+from ksched.verify.swarm import SeedResult, run_and_report, violation_of
 
 _MEAN_PAUSE = 2 * SECOND
 _MEAN_LENGTH = 5 * SECOND
@@ -78,9 +78,9 @@ _FAULT_PERIOD = 20 * SECOND
 _SETTLING = 10 * MINUTE
 
 
-def run(seed: int) -> Outcome:
+def run(seed: int) -> SeedResult:
     """Run and check one history with faults."""
-    outcome = Outcome(seed)
+    outcome = SeedResult(seed)
 
     def history() -> None:
         record = play(seed, outcome.counts)

@@ -34,16 +34,16 @@ from ksched.verify.etcd_clients import KEYS, ClientCall, Clients, Watched
 from ksched.verify.etcd_faults import FaultInjector
 from ksched.verify.etcd_invariants import Invariants
 from ksched.verify.linearizability import is_linearizable
-from ksched.verify.swarm import Outcome, Violation, run_and_report, violation_of
+from ksched.verify.swarm import SeedResult, Violation, run_and_report, violation_of
 
 _FAULT_PERIOD = 3 * SECOND
 _RECOVERY = 6 * SECOND
 _CLIENTS = 4
 
 
-def run(seed: int) -> Outcome:
+def run(seed: int) -> SeedResult:
     """Run and check one history with faults."""
-    outcome = Outcome(seed)
+    outcome = SeedResult(seed)
     outcome.violation = violation_of(partial(_play, outcome))
     return outcome
 
@@ -65,7 +65,7 @@ def draw_config(rng: np.random.Generator) -> EtcdConfig:
     )
 
 
-def _play(outcome: Outcome) -> None:
+def _play(outcome: SeedResult) -> None:
     """Run the fault and recovery periods, check the result, and fill in the statistics and the digest."""
     kernel, streams = Kernel(), Streams(outcome.seed)
     etcd = Etcd(kernel, streams, draw_config(streams.generator("swarm/config")))

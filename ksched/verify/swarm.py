@@ -23,7 +23,7 @@ class Violation(Exception):
 
 
 @dataclass
-class Outcome:
+class SeedResult:
     """The result of one seed: its ``violation`` (if any), statistics and a digest of the history."""
 
     seed: int
@@ -32,7 +32,7 @@ class Outcome:
     digest: str = ""
 
 
-Run = Callable[[int], Outcome]
+Run = Callable[[int], SeedResult]
 
 
 def violation_of(history: Callable[[], object]) -> Violation | None:
@@ -46,7 +46,7 @@ def violation_of(history: Callable[[], object]) -> Violation | None:
     return None
 
 
-def outcomes(run: Run, seeds: range, jobs: int) -> Iterator[Outcome]:
+def outcomes(run: Run, seeds: range, jobs: int) -> Iterator[SeedResult]:
     """Yield the outcomes of all seeds, in their order, for any number of processes."""
     if jobs == 1:
         yield from map(run, seeds)

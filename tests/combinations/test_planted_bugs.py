@@ -72,7 +72,7 @@ BUGS = {
         "placement", "taints", "ksched_plugins.kubernetes.taint_toleration.TaintToleration.filter", do_nothing
     ),
     "pods run half their time": Bug(
-        "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.Progress.start", run_half
+        "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.WorkProgress.start", run_half
     ),
     "rows end after a second": Bug("work", "", "ksched.runs.direct.rows.Rows._start", exit_early),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),

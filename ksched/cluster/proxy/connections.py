@@ -14,7 +14,7 @@ from ksched.objects.wellknown import RUNNING
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.sim.streams import Streams
 
-Outcome = Literal["answered", "refused", "timed out"]
+ConnectionResult = Literal["answered", "refused", "timed out"]
 UDP_TIMEOUT = 120 * SECOND
 """A node remembers for so long where it sent the packets of a socket (nf_conntrack_udp_timeout_stream)."""
 
@@ -22,7 +22,7 @@ UDP_TIMEOUT = 120 * SECOND
 class Connection(NamedTuple):
     """The outcome of a connection: ``pod`` (namespace/name) and ``node`` are where it was sent, "" for nowhere."""
 
-    outcome: Outcome
+    outcome: ConnectionResult
     pod: str = ""
     node: str = ""
     address: str = ""
@@ -82,7 +82,7 @@ class Connections:
         if not reach.backends:
             return Connection("timed out" if reach.dropped else "refused")
         chosen = self.choose(caller, found, reach.backends, socket)
-        outcome: Outcome = "answered" if self._answers(chosen) else "timed out"
+        outcome: ConnectionResult = "answered" if self._answers(chosen) else "timed out"
         return Connection(
             outcome, chosen.pod, chosen.node, chosen.address, lambda: self._close(caller, found, chosen.address)
         )

@@ -23,7 +23,7 @@ _STALL_AFTER = 500
 """Repetitions at one instant that are always tolerated."""
 
 
-class Progress:
+class RetryTracker:
     """Tracks the failed attempts of pending pods against the changes of the cluster."""
 
     def __init__(self) -> None:

@@ -25,7 +25,7 @@ from ksched.cluster.scheduler.group_cycle import GroupCycles, Steps, feasibility
 from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
 from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.port import Handlers
-from ksched.cluster.scheduler.progress import Progress, StallDetector
+from ksched.cluster.scheduler.progress import RetryTracker, StallDetector
 from ksched.common.options import Options
 from ksched.framework import (
     Action,
@@ -179,7 +179,7 @@ class Scheduler:
         pods.queue, pods.started = self.queue, (clock or Clock(kernel)).parse
         self.on_decision: list[Callable[[Decision], object]] = []
         self.recorders: list[EventRecorder] = []
-        self.progress = Progress()
+        self.progress = RetryTracker()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.retries: BulkRetries | None = None
         self.bypass: Callable[[Sequence[PodView]], bool] = lambda pods: False

@@ -33,7 +33,7 @@ REACHED = ("node", "zone", "far")
 """Values of column ``reached``; null if unanswered."""
 
 
-class Answer(NamedTuple):
+class CallResult(NamedTuple):
     """The outcome of a request: the distance of the answering pod (or NOBODY) and the number of connections."""
 
     reached: int
@@ -46,13 +46,13 @@ class TrafficLog:
     def __init__(self, calls: Sequence[Call], options: TrafficOptions) -> None:
         self._calls = calls
         self._options = options
-        self._open: list[tuple[int, dict[Answer, float]]] = [(-1, {}) for _ in calls]
+        self._open: list[tuple[int, dict[CallResult, float]]] = [(-1, {}) for _ in calls]
         """Each call's open interval and its requests so far."""
         self._keys = array("q")
         """Four values per row: time in us, call, distance, tries."""
         self._requests = array("d")
 
-    def add(self, call: int, begin: int, end: int, shares: Mapping[Answer, float]) -> None:
+    def add(self, call: int, begin: int, end: int, shares: Mapping[CallResult, float]) -> None:
         """Record the shares of request outcomes from ``begin`` to ``end`` (ns)."""
         length = self._options.interval
         per_ns = self._calls[call].rate / 1e9
@@ -173,7 +173,7 @@ class Group:
         return known[1]
 
 
-Shares = dict[Answer, float]
+Shares = dict[CallResult, float]
 Nodes = Mapping[str, Mapping[str, Caller]]
 """Callers by node and uid."""
 
@@ -316,7 +316,7 @@ class Traffic:
         if not called.existing:
             return shares
         if not count:  # clients outside the cluster call all the same, where no node takes them in
-            return {} if flow.call.caller else {Answer(NOBODY, self._options.retries + 1): 1.0}
+            return {} if flow.call.caller else {CallResult(NOBODY, self._options.retries + 1): 1.0}
         quiet = round(count / flow.call.rate * SECOND)
         for zone, nodes in callers.zones.items():
             for group in self._alike(flow, nodes, quiet):
@@ -325,7 +325,7 @@ class Traffic:
                 backends = self._proxies.reach(first.node, port, outside=first.outside).backends if port else {}
                 number = callers.counts[zone] if group is nodes else sum(map(len, group.values()))
                 if port is None or not backends:
-                    _add(shares, [(Answer(NOBODY, self._options.retries + 1), 1.0)], number / count)
+                    _add(shares, [(CallResult(NOBODY, self._options.retries + 1), 1.0)], number / count)
                     continue
                 if self._stays(port, quiet):
                     chosen = self._connections.choose(first, port, backends, quiet=quiet)
@@ -358,7 +358,7 @@ class Traffic:
             or (proxy.mode == "ipvs" and proxy.scheduler == "sh")
         )
 
-    def _ends(self, zone: str, nodes: Nodes, number: int, spread: Spread) -> Iterator[tuple[Answer, float]]:
+    def _ends(self, zone: str, nodes: Nodes, number: int, spread: Spread) -> Iterator[tuple[CallResult, float]]:
         """Compute the outcomes for callers in one zone whose connections have equal probabilities."""
         both = nodes.keys() & spread.by_node.keys()
         local = sum([len(nodes[node]) * spread.by_node[node] for node in both]) / number
@@ -367,14 +367,14 @@ class Traffic:
         for tries in range(1, self._options.retries + 2):
             for reached, listening in ((NODE, local), (ZONE, near), (FAR, far)):
                 if listening:
-                    yield Answer(reached, tries), left * listening / spread.total
+                    yield CallResult(reached, tries), left * listening / spread.total
             left *= 1 - spread.listening / spread.total
             if not left:
                 return
-        yield Answer(NOBODY, self._options.retries + 1), left
+        yield CallResult(NOBODY, self._options.retries + 1), left
 
 
-def _add(shares: Shares, ends: Iterable[tuple[Answer, float]], part: float) -> None:
+def _add(shares: Shares, ends: Iterable[tuple[CallResult, float]], part: float) -> None:
     """Add the outcomes of a ``part`` of the requests."""
     for answer, share in ends:
         shares[answer] = shares.get(answer, 0.0) + part * share

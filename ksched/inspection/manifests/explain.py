@@ -15,7 +15,7 @@ from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
 from ksched.inspection.manifests.objects import Manifests
-from ksched.inspection.manifests.target import Target, add_gang, find, find_replicas
+from ksched.inspection.manifests.target import PodToExplain, add_gang, find, find_replicas
 from ksched.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
@@ -132,7 +132,7 @@ def explain_objects(
 
 
 def _explain_unbound(
-    given: Manifests, framework: Framework, target: Target, pod: PodView, fit_on: tuple[str, ...]
+    given: Manifests, framework: Framework, target: PodToExplain, pod: PodView, fit_on: tuple[str, ...]
 ) -> Explanation:
     """Explain the scheduling of an unbound pod, including preemption and remedies."""
     cycle, daemon_set = framework.new_cycle(pod), isinstance(target.workload, DaemonSet)

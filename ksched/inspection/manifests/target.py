@@ -47,7 +47,7 @@ WORKLOADS: Final[tuple[type[KubeObject], ...]] = (
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class PodToExplain:
     """An unbound ``pod``, its ``workload``, objects created ``beside`` it, and keys of pods to exclude."""
 
     pod: Pod
@@ -64,7 +64,7 @@ class Target:
         return f"{'a pod' if kind == 'DaemonSet' else 'the next pod'} of {kind} {self.workload.key}"
 
 
-def find(given: Manifests, name: str) -> Target:
+def find(given: Manifests, name: str) -> PodToExplain:
     """Resolve "web-0", "shop/web-0", "web", "deployment/web" or "shop/deploy/web", or raise InputError.
 
     A name without a namespace is looked up in "default", or else in the only namespace that has it.
@@ -108,22 +108,22 @@ def _unknown(given: Manifests, name: str) -> InputError:
     return InputError(f"there is no pod {wanted!r} in the manifests", hint=hint)
 
 
-def _of_pod(pod: Pod) -> Target:
+def _of_pod(pod: Pod) -> PodToExplain:
     unbound = pod.replaced(spec=pod.spec.replaced(node_name=None)) if pod.spec.node_name else pod
-    return Target(unbound, instead_of=frozenset({pod.key}))
+    return PodToExplain(unbound, instead_of=frozenset({pod.key}))
 
 
-def next_pod(given: Manifests, workload: KubeObject) -> Target:
+def next_pod(given: Manifests, workload: KubeObject) -> PodToExplain:
     """Return the next pod that the controller of ``workload`` would create."""
     if isinstance(workload, Deployment):
         replica_set = _newest(given, workload) or new_replica_set(workload, [])
-        return Target(_named(_from_template(replica_set), workload), workload, (replica_set,))
+        return PodToExplain(_named(_from_template(replica_set), workload), workload, (replica_set,))
     if isinstance(workload, StatefulSet):
         return _of_stateful_set(given, workload)
     if isinstance(workload, DaemonSet):
         pod = daemon_pods.unpinned_pod(workload, template_hash(workload.spec.template, workload.status.collision_count))
         own = (other for other in given.every(Pod) if _is_owned(other, workload))
-        return Target(_named(pod, workload), workload, instead_of=frozenset(other.key for other in own))
+        return PodToExplain(_named(pod, workload), workload, instead_of=frozenset(other.key for other in own))
     owner = workload
     if isinstance(workload, CronJob):
         meta = ObjectMeta(name=workload.name, namespace=workload.namespace)
@@ -131,7 +131,7 @@ def next_pod(given: Manifests, workload: KubeObject) -> Target:
     if isinstance(owner, Job):
         owner = generate_selector(owner.replaced(metadata=owner.metadata.replaced(uid=owner.metadata.uid or "new")))
     assert isinstance(owner, Job | ReplicaSet | ReplicationController)
-    return Target(_named(_from_template(owner), workload), workload)
+    return PodToExplain(_named(_from_template(owner), workload), workload)
 
 
 def _from_template(owner: Job | ReplicaSet | ReplicationController) -> Pod:
@@ -161,7 +161,7 @@ def _newest(given: Manifests, deployment: Deployment) -> ReplicaSet | None:
     return max(sets, key=lambda one: int(one.metadata.annotations.get(REVISION_ANNOTATION, "0")), default=None)
 
 
-def _of_stateful_set(given: Manifests, workload: StatefulSet) -> Target:
+def _of_stateful_set(given: Manifests, workload: StatefulSet) -> PodToExplain:
     """Return the pod with the first ordinal that runs nowhere, and its claims."""
     number = stateful_pods.ordinals(workload).start
     while (pod := given.get(Pod, f"{workload.key}-{number}")) is not None and pod.spec.node_name:
@@ -177,7 +177,7 @@ def _of_stateful_set(given: Manifests, workload: StatefulSet) -> Target:
     volumes = tuple(volume for volume in pod.spec.volumes if volume.name not in provisioned)
     pod = default(pod.replaced(spec=pod.spec.replaced(volumes=volumes)))
     new = tuple(claim for _, claim in claims if given.get(PersistentVolumeClaim, claim.key) is None)
-    return Target(pod, workload, new)
+    return PodToExplain(pod, workload, new)
 
 
 def _claims(given: Manifests, workload: StatefulSet, number: int) -> Iterator[tuple[str, PersistentVolumeClaim]]:
@@ -277,7 +277,7 @@ def _fill(framework: Framework, pod: PodView, number: int) -> tuple[list[str], s
     return [node for _, node in placed], message
 
 
-def add_gang(given: Manifests, framework: Framework, target: Target, pod: PodView) -> tuple[str, ...]:
+def add_gang(given: Manifests, framework: Framework, target: PodToExplain, pod: PodView) -> tuple[str, ...]:
     """Enqueue the pod with its gang, including pods that its workload has yet to create. Return any warning."""
     name = tracked_gang(pod.pod)
     if name is None:
@@ -291,7 +291,7 @@ def add_gang(given: Manifests, framework: Framework, target: Target, pod: PodVie
     return ()
 
 
-def _others(given: Manifests, target: Target, pod: PodView) -> Iterator[PodView]:
+def _others(given: Manifests, target: PodToExplain, pod: PodView) -> Iterator[PodView]:
     for other in given.every(Pod):
         is_member = other.namespace == pod.pod.namespace and tracked_gang(other) == tracked_gang(pod.pod)
         if is_member and other.status.phase not in FINISHED and other.key not in (pod.key, *target.instead_of):

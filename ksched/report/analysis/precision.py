@@ -30,7 +30,7 @@ _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
 
 
 @dataclass(frozen=True)
-class Target:
+class PrecisionTarget:
     """The width that the interval of a metric shall have: in percent of the baseline's mean, or in the metric's unit.
 
     Without a part every part of the metric has to be narrow enough.
@@ -50,7 +50,7 @@ class Target:
         return f"{self.width:g} {unit}".rstrip()
 
 
-def parse_target(text: str, known: Mapping[str, Metric]) -> Target:
+def parse_target(text: str, known: Mapping[str, Metric]) -> PrecisionTarget:
     """Parse ``pending p99=5%`` or ``makespan=60``. Raise InputError for an unknown metric and for a width that is
     none."""
     location = f"--until {text}"
@@ -63,7 +63,7 @@ def parse_target(text: str, known: Mapping[str, Metric]) -> Target:
             hint="for example 'pending p99=5%' (of the baseline's mean), or 'makespan=60' (in the metric's unit)",
         )
     metric, part = find_name(name.strip(), known, where=location)
-    return Target(known[metric], part, float(found[1]), bool(found[2]))
+    return PrecisionTarget(known[metric], part, float(found[1]), bool(found[2]))
 
 
 @dataclass(frozen=True)
@@ -74,7 +74,7 @@ class Stop:
     text: str
 
 
-def judge(directory: Path, target: Target, seeds: Sequence[str], total: int) -> Stop:
+def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total: int) -> Stop:
     """Evaluate only the finished runs of ``seeds`` (of ``total`` in the file) and record the verdict in DIR/until.json.
     InputError when the baseline's mean is zero and the width relative to it."""
     results = open_results(directory).of_seeds(seeds)
@@ -112,7 +112,11 @@ def _as_displayed(state: statistics.Precision, found: statistics.PairedDifferenc
 
 
 def _text(
-    target: Target, states: Mapping[str, tuple[float, statistics.Precision]], seeds: int, total: int, enough: bool
+    target: PrecisionTarget,
+    states: Mapping[str, tuple[float, statistics.Precision]],
+    seeds: int,
+    total: int,
+    enough: bool,
 ) -> str:
     name = name_of(target.metric.name, target.metric.label(target.part), target.part)
     asked = (

@@ -37,8 +37,8 @@ from ksched.errors import InputError, PluginError
 from ksched.report.data.results import Results, RunTables
 
 Better = Literal["lower", "higher", "none"]
-Outcome = float | Mapping[str, float]
-Function = Callable[[RunTables], Outcome]
+MetricValue = float | Mapping[str, float]
+Function = Callable[[RunTables], MetricValue]
 ENTRY_POINT_GROUP = "ksched.metrics"
 T = TypeVar("T")
 BETTER = ("lower", "higher", "none")

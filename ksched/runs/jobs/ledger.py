@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from ksched.accounting import states
-from ksched.cluster.kubelet.execution.progress import Progress
+from ksched.cluster.kubelet.execution.progress import WorkProgress
 from ksched.objects import Deployment, Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.scaling import WORKER_OF
@@ -132,7 +132,7 @@ class JobLedger:
         self._gangs: dict[int, Gang] = {}
         self._by_node: defaultdict[str, dict[str, Attempt]] = defaultdict(dict)
         work = cluster.processes.work
-        self.progress = Progress(cluster.kernel, (), cluster.seed, None if work is None else work.done)
+        self.progress = WorkProgress(cluster.kernel, (), cluster.seed, None if work is None else work.done)
         self.progress.is_current, self.progress.on_settled = self._is_current, self._record_work
         cluster.processes.progress = self.progress
         cluster.kubelets.on_machine.append(self._machine_changed)
@@ -276,7 +276,7 @@ class JobLedger:
     # -- attempts -------------------------------------------------------------------------------------------
 
     def suspend(self, uid: str, overhead: int | None) -> None:
-        """Note that a pod is about to be stopped and will resume; see :meth:`Progress.suspend`."""
+        """Note that a pod is about to be stopped and will resume; see :meth:`WorkProgress.suspend`."""
         self.follow_pod(uid)
         if uid in self.attempts:
             self.attempts[uid].is_suspended = True

@@ -31,7 +31,7 @@ class Backlog(NamedTuple):
     ignored: str | None
 
 
-class Observer:
+class DecisionObserver:
     """Reports bindings and failed attempts as decisions of the cluster's passive scheduler.
 
     A failed attempt is visible only if it changes the pod's status.

@@ -29,7 +29,7 @@ from ksched.runs.simulation import Simulation, setup_of
 from ksched.serve.asgi import application, server_config
 from ksched.serve.backend import Backend, Pace, wait_for_event
 from ksched.serve.credentials import new_certificate, new_token, write_kubeconfig
-from ksched.serve.external.observer import Observer
+from ksched.serve.external.observer import DecisionObserver
 from ksched.serve.handlers.router import RequestHandler
 from ksched.serve.messages import Request, Response
 from ksched.sim.kernel import SECOND
@@ -72,7 +72,7 @@ def simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:
 
 async def _serve(simulation: Simulation, external: ExternalScheduler, folder: Path, cwd: Path | None) -> RunOutput:
     clock = _Clock(simulation)
-    handler, observer = _Handler(Backend(simulation.cluster, clock), clock), Observer(simulation.cluster)
+    handler, observer = _Handler(Backend(simulation.cluster, clock), clock), DecisionObserver(simulation.cluster)
     certificate, token = new_certificate(LOOPBACK), new_token()
     server = _Server(server_config(application(handler, None, token), certificate, folder, log_level="critical"))
     with listen(LOOPBACK, 0) as socket:
@@ -141,7 +141,7 @@ class _Clock(Pace):
             kernel.now = min(target, self._next_time())
         self._wakeup.set()
 
-    def skip_to_change(self, observer: Observer) -> None:
+    def skip_to_change(self, observer: DecisionObserver) -> None:
         seen = observer.changes
         while observer.changes == seen and not self._simulation.is_over:
             self._kernel.drain(self._next_time())
@@ -186,7 +186,12 @@ class _Supervisor:
     """Advances the run, and fails it if the scheduler exits or stalls."""
 
     def __init__(
-        self, simulation: Simulation, external: ExternalScheduler, program: Program, clock: _Clock, observer: Observer
+        self,
+        simulation: Simulation,
+        external: ExternalScheduler,
+        program: Program,
+        clock: _Clock,
+        observer: DecisionObserver,
     ) -> None:
         self._simulation = simulation
         self._skip_after_s = external.skip_after_ns / SECOND

@@ -22,7 +22,7 @@ from ksched.serve.backend import Backend, Pace
 from ksched.serve.codecs.encoding import encode
 from ksched.serve.codecs.negotiation import Form
 from ksched.serve.messages import Request, Response, failure
-from ksched.serve.registry.resources import Served, Target
+from ksched.serve.registry.resources import RequestTarget, Served
 
 _MAX_SNAPSHOTS = 64
 """Maximum number of cached paginated lists. The least recently read is evicted first."""
@@ -125,14 +125,14 @@ class Reader:
         self._backend = backend
         self._pages = Pages()
 
-    async def get(self, target: Target, request: Request) -> Response:
+    async def get(self, target: RequestTarget, request: Request) -> Response:
         """Get one object."""
         served, form = target.served, Form(request)
         await self._await_revision(_revision(request.option("resourceVersion")))
         found = await self._backend.ask(self._backend.api.get, served.model, target.namespace, target.name)
         return form.response(200, served, [served.encode(found)], None)
 
-    async def list(self, target: Target, request: Request) -> Response:
+    async def list(self, target: RequestTarget, request: Request) -> Response:
         """List objects, with pagination if requested."""
         served, form = target.served, Form(request)
         selection = selection_of(served.model, target.namespace, request)
@@ -174,7 +174,7 @@ class Reader:
             cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
             raise ApiError(504, "Timeout", message, {"causes": [cause]}, retry_after=1)
 
-    def watch(self, target: Target, request: Request) -> Response:
+    def watch(self, target: RequestTarget, request: Request) -> Response:
         """Stream changes."""
         served, form = target.served, Form(request)
         selection = selection_of(served.model, target.namespace, request)

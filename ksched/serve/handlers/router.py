@@ -12,7 +12,7 @@ from ksched.serve.handlers.warnings import DEPRECATED_RESOURCES
 from ksched.serve.handlers.writing import REVIEWS, Writer, answer_review
 from ksched.serve.messages import Request, Response, failure, not_served, too_large, wrong_method
 from ksched.serve.registry.definitions import GROUP, Definitions, install_definition, serve_pod_groups
-from ksched.serve.registry.resources import Catalogue, Target
+from ksched.serve.registry.resources import Catalogue, RequestTarget
 
 _MAX_BYTES = 3 * 1024 * 1024
 """Larger bodies are refused, as upstream's api-server does."""
@@ -76,7 +76,7 @@ class RequestHandler:
         response.warnings.insert(0, deprecated)
         return response
 
-    async def _answer_whole(self, target: Target, request: Request) -> Response:
+    async def _answer_whole(self, target: RequestTarget, request: Request) -> Response:
         resource, method = target.served.resource, request.method
         if resource.namespaced and target.namespace is None and method != "GET":
             raise wrong_method()
@@ -91,7 +91,7 @@ class RequestHandler:
             raise wrong_method()
         return await self._handlers[verb](target, request)
 
-    async def _answer_part(self, target: Target, request: Request) -> Response:
+    async def _answer_part(self, target: RequestTarget, request: Request) -> Response:
         part, method = target.subresource, request.method
         if part not in target.served.resource.subresources:
             raise not_served()
@@ -102,7 +102,7 @@ class RequestHandler:
         target = target._replace(subresource=_PARTS_OF_STATUS.get(part, part))
         return await self._handlers[_VERBS[method]](target, request)
 
-    def _target(self, path: str) -> Target | None:
+    def _target(self, path: str) -> RequestTarget | None:
         """Resolve a path. Return None if it is not a resource path; raise ApiError 404 for an unknown resource."""
         parts = path.strip("/").split("/")
         if parts[0] == "api" and len(parts) >= 2:
@@ -124,7 +124,7 @@ class RequestHandler:
         served = self.catalogue.find(group, version, rest[0])
         if served is None or (namespace is not None and not served.resource.namespaced):
             raise not_served()
-        return Target(served, namespace, rest[1] if rest[1:] else "", rest[2] if rest[2:] else None, watch)
+        return RequestTarget(served, namespace, rest[1] if rest[1:] else "", rest[2] if rest[2:] else None, watch)
 
 
 def check_size(body: int) -> None:

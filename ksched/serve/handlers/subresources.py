@@ -26,22 +26,22 @@ from ksched.serve.handlers.writing import WriteOptions, read_delete_options, wri
 from ksched.serve.messages import Request, Response, status, wrong_method
 from ksched.serve.patch.patches import Patch, form_of
 from ksched.serve.patch.tracking import SCALE, scale_of, scaled
-from ksched.serve.registry.resources import Served, Target
+from ksched.serve.registry.resources import RequestTarget, Served
 from ksched.serve.schema import type_of
 
 
-async def get_scale(backend: Backend, target: Target, request: Request) -> Response:
+async def get_scale(backend: Backend, target: RequestTarget, request: Request) -> Response:
     found = await backend.ask(backend.api.get, target.served.model, target.namespace, target.name)
     return _scale(target.served, found, request)
 
 
-async def put_scale(backend: Backend, target: Target, request: Request) -> Response:
+async def put_scale(backend: Backend, target: RequestTarget, request: Request) -> Response:
     options = write_options(request, "UpdateOptions")
     document, _ = read_as(request, "Scale", "autoscaling/v1", SCALE, options.validation)
     return await _set_scale(backend, target, lambda scale: document, request, options)
 
 
-async def patch_scale(backend: Backend, target: Target, request: Request) -> Response:
+async def patch_scale(backend: Backend, target: RequestTarget, request: Request) -> Response:
     patch = Patch(request.body, form_of(request, SCALE))
     options = write_options(request, "UpdateOptions")
     return await _set_scale(backend, target, lambda scale: patch.apply(scale, SCALE), request, options)
@@ -49,7 +49,7 @@ async def patch_scale(backend: Backend, target: Target, request: Request) -> Res
 
 async def _set_scale(
     backend: Backend,
-    target: Target,
+    target: RequestTarget,
     wanted: Callable[[dict[str, Any]], dict[str, Any]],
     request: Request,
     options: WriteOptions,
@@ -70,7 +70,7 @@ async def _set_scale(
     return _scale(served, stored, request)
 
 
-async def bind(backend: Backend, target: Target, request: Request) -> Response:
+async def bind(backend: Backend, target: RequestTarget, request: Request) -> Response:
     """Handle a POST of a Binding, to a pod's own path or to the collection of bindings."""
     options = write_options(request, "CreateOptions")
     binding, _ = read_as(request, "Binding", "v1", type_of("core/v1.Binding"), options.validation)
@@ -89,7 +89,7 @@ async def bind(backend: Backend, target: Target, request: Request) -> Response:
     return Response(201, status(201, code=201))
 
 
-async def evict(backend: Backend, target: Target, request: Request) -> Response:
+async def evict(backend: Backend, target: RequestTarget, request: Request) -> Response:
     """Handle a POST of an Eviction."""
     options = write_options(request, "CreateOptions")
     eviction, _ = read_as(request, "Eviction", "policy/v1", type_of("policy/v1.Eviction"), options.validation)
@@ -113,7 +113,7 @@ _LONGEST_S = 2**32
 _USUAL_S = 3600
 
 
-async def issue_token(backend: Backend, target: Target, request: Request) -> Response:
+async def issue_token(backend: Backend, target: RequestTarget, request: Request) -> Response:
     """Handle a POST of a TokenRequest (pkg/registry/core/serviceaccount/storage/token.go).
 
     The token identifies the account but is unsigned, and the served cluster does not accept it.
@@ -154,7 +154,7 @@ def _jwt(claims: dict[str, Any]) -> str:
     return "".join(f"{base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip('=')}." for part in parts)
 
 
-async def read_log(backend: Backend, target: Target, request: Request) -> Response:
+async def read_log(backend: Backend, target: RequestTarget, request: Request) -> Response:
     """Handle a GET of a container's log (pkg/registry/core/pod/strategy.go, LogLocation).
 
     Logs are empty because simulated processes have no output.
@@ -181,7 +181,7 @@ def _check_container(pod: Any, wanted: str) -> None:
         )
 
 
-async def proxy_service(backend: Backend, target: Target, request: Request) -> Response:
+async def proxy_service(backend: Backend, target: RequestTarget, request: Request) -> Response:
     """Proxy a GET to ``web``, ``web:80`` or ``http:web:80``, and respond with the name of the backend pod.
 
     The api-server takes any ready pod. With the option ``node`` the request comes from that node instead, and goes
@@ -208,7 +208,7 @@ def _unavailable(why: str) -> ApiError:
     return ApiError(503, "ServiceUnavailable", why)
 
 
-HANDLERS: dict[tuple[str, str], Callable[[Backend, Target, Request], Awaitable[Response]]] = {
+HANDLERS: dict[tuple[str, str], Callable[[Backend, RequestTarget, Request], Awaitable[Response]]] = {
     ("GET", "scale"): get_scale,
     ("PUT", "scale"): put_scale,
     ("PATCH", "scale"): patch_scale,

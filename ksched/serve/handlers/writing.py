@@ -24,7 +24,7 @@ from ksched.serve.patch.apply import Application, read_configuration
 from ksched.serve.patch.managed_fields import Author
 from ksched.serve.patch.patches import APPLY_PATCH, Patch, form_of
 from ksched.serve.patch.tracking import applied, managed, tracked
-from ksched.serve.registry.resources import Served, Target
+from ksched.serve.registry.resources import RequestTarget, Served
 from ksched.serve.schema import type_of
 
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
@@ -117,12 +117,12 @@ class Writer:
         self._backend = backend
         self._reader = reader
 
-    def _author(self, target: Target, request: Request) -> Author:
+    def _author(self, target: RequestTarget, request: Request) -> Author:
         return Author(request.manager, target.subresource, self._backend.cluster.clock.timestamp())
 
     # -- create and update --------------------------------------------------------------------------------------
 
-    async def create(self, target: Target, request: Request) -> Response:
+    async def create(self, target: RequestTarget, request: Request) -> Response:
         """Handle a POST to a collection."""
         served, form, options = target.served, Form(request), write_options(request, "CreateOptions")
         document, warnings = _read(served, request, options)
@@ -133,7 +133,7 @@ class Writer:
             stored = await self._backend.ask(self._backend.writing(dry_run=options.dry_run).create, obj)
         return _answered(form, served, 201, stored, warnings + warnings_of(stored))
 
-    async def update(self, target: Target, request: Request) -> Response:
+    async def update(self, target: RequestTarget, request: Request) -> Response:
         """Handle a PUT of an object or its status."""
         served, form, options = target.served, Form(request), write_options(request, "UpdateOptions")
         document, warnings = _read(served, request, options)
@@ -144,7 +144,7 @@ class Writer:
             stored = await self._change(target, options, lambda current: tracked(served, current, document, author))
         return _answered(form, served, 200, stored, warnings + _of_update(stored, target))
 
-    async def _change(self, target: Target, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
+    async def _change(self, target: RequestTarget, options: WriteOptions, change: Callable[[Any], Any]) -> Any:
         """Apply ``change`` to the latest revision and return the stored object."""
         api = self._backend.writing(dry_run=options.dry_run)
         version = None
@@ -165,7 +165,7 @@ class Writer:
 
     # -- patch --------------------------------------------------------------------------------------------------
 
-    async def patch(self, target: Target, request: Request) -> Response:
+    async def patch(self, target: RequestTarget, request: Request) -> Response:
         """Handle a PATCH of any of the four types."""
         served = target.served
         kind = form_of(request, served.go_type, is_custom=served.resource.is_custom)
@@ -186,7 +186,7 @@ class Writer:
             stored = await self._change(target, options, change)
         return _answered(form, served, 200, stored, warnings + _of_update(stored, target))
 
-    async def _apply(self, target: Target, request: Request) -> Response:
+    async def _apply(self, target: RequestTarget, request: Request) -> Response:
         """Handle server-side apply, creating the object if necessary."""
         form, options = Form(request), _patch_options(request, is_apply=True)
         served, force = target.served, request.option("force") == "true"
@@ -212,7 +212,7 @@ class Writer:
 
     # -- delete -------------------------------------------------------------------------------------------------
 
-    async def delete(self, target: Target, request: Request) -> Response:
+    async def delete(self, target: RequestTarget, request: Request) -> Response:
         """Handle a DELETE of one object."""
         served, name, form = target.served, target.name, Form(request)
         options, dry_run = delete_options(request)
@@ -226,7 +226,7 @@ class Writer:
         details = errors.object_details(resource.name, name) | {"uid": last.metadata.uid}
         return Response(200, status(200, details=details), warnings=warnings)
 
-    async def delete_many(self, target: Target, request: Request) -> Response:
+    async def delete_many(self, target: RequestTarget, request: Request) -> Response:
         """Delete a collection and return the deleted objects."""
         options, dry_run = delete_options(request)
         api = self._backend.writing(dry_run=dry_run)
@@ -268,7 +268,7 @@ def _patch_options(request: Request, *, is_apply: bool) -> WriteOptions:
     return write_options(request, "PatchOptions")
 
 
-def _set_namespace(document: dict[str, Any], target: Target) -> None:
+def _set_namespace(document: dict[str, Any], target: RequestTarget) -> None:
     """Put the object into the namespace of the path, unless it names another one."""
     metadata = document.setdefault("metadata", {})
     if not target.served.resource.namespaced:
@@ -279,7 +279,7 @@ def _set_namespace(document: dict[str, Any], target: Target) -> None:
         raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
 
 
-def _check_target(document: dict[str, Any], target: Target) -> None:
+def _check_target(document: dict[str, Any], target: RequestTarget) -> None:
     """Reject an object whose name or namespace differs from the request path."""
     _set_namespace(document, target)
     name = target.name
@@ -315,7 +315,7 @@ def _attach_warnings(warnings: list[str]) -> Iterator[None]:
         raise
 
 
-def _of_update(stored: Any, target: Target) -> list[str]:
+def _of_update(stored: Any, target: RequestTarget) -> list[str]:
     return warnings_of(stored) if target.subresource is None else []
 
 

@@ -110,7 +110,7 @@ class Served(NamedTuple):
 _ENCODED: IdentityCache[KubeObject, tuple[Type, dict[str, Any]]] = IdentityCache(1 << 14)
 
 
-class Target(NamedTuple):
+class RequestTarget(NamedTuple):
     """What the path of a request names. A collection has the ``name`` ""."""
 
     served: Served

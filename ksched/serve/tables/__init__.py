@@ -18,10 +18,10 @@ from ksched.serve.tables.printers import (
     BY_NAME_ALONE,
     Ages,
     Cells,
-    Column,
     Object,
     Printed,
     Printer,
+    PrinterColumn,
     at,
     count,
     name_of,
@@ -45,7 +45,7 @@ def _printers() -> dict[tuple[str, str], Printer]:
         for kind, written in kinds.items():
             rules = {name: rule or _STANDARD[name] for name, rule in written.items()}
             columns = tuple(
-                Column(name, **{key: rule[key] for key in Column._fields if key in rule})
+                PrinterColumn(name, **{key: rule[key] for key in PrinterColumn._fields if key in rule})
                 for name, rule in rules.items()
                 if "unlisted" not in rule
             )

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from ksched.serve.tables.printers import AGE, NAME, Ages, Cells, Column, Object, Printer, name_of
+from ksched.serve.tables.printers import AGE, NAME, Ages, Cells, Object, Printer, PrinterColumn, name_of
 
 Step = Callable[[Any], Iterable[Any]]
 
@@ -111,8 +111,8 @@ def custom_printer(columns: tuple[dict[str, Any], ...]) -> Printer:
     return Printer("v1", (NAME, *map(_column, columns)), cells)
 
 
-def _column(column: dict[str, Any]) -> Column:
-    return Column(
+def _column(column: dict[str, Any]) -> PrinterColumn:
+    return PrinterColumn(
         column.get("name") or "",
         column.get("type") or "",
         column.get("format") or "",

@@ -110,7 +110,7 @@ Cells = list[Any]
 Printed = list[tuple[Object, Cells]]
 
 
-class Column(NamedTuple):
+class PrinterColumn(NamedTuple):
     """A table column. Columns with ``priority`` 1 appear only in wide output."""
 
     name: str
@@ -120,16 +120,16 @@ class Column(NamedTuple):
     priority: int = 0
 
 
-NAME = Column("Name", format="name")
-AGE = Column("Age")
-CREATED_AT = Column("Created At", "date")
+NAME = PrinterColumn("Name", format="name")
+AGE = PrinterColumn("Age")
+CREATED_AT = PrinterColumn("Created At", "date")
 
 
 class Printer(NamedTuple):
     """The columns of one kind, and the function that returns the cells of an object of ``api_version``."""
 
     api_version: str
-    columns: tuple[Column, ...]
+    columns: tuple[PrinterColumn, ...]
     cells: Callable[[Object, Ages], Cells]
 
 

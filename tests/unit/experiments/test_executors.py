@@ -16,7 +16,7 @@ from ksched.experiments.runner import Watcher, run_all
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task
 from ksched.result_directory.layout import read_json
-from ksched.runs.run_spec import Outcome
+from ksched.runs.run_spec import RunOutcome
 
 from .fakes import contents, open_store, simulate, simulate_and_list_modules, spec, sweep
 from .small import experiment_file, make_trace
@@ -107,7 +107,7 @@ def test_a_run_says_what_its_identity_is_made_of(tmp_path):
     from ksched.runs.simulation import simulate as real
 
     outcome = Task(one, store, real)(lambda run_id, done, total: None)
-    assert outcome == Outcome(one.run_id, "done", seconds=outcome.seconds)
+    assert outcome == RunOutcome(one.run_id, "done", seconds=outcome.seconds)
     facts = read_json(store.run_folder(one.run_id) / "run.json")
     assert set(facts["ksched"]) == {"version", "source"}
     assert facts["plugins"]["NodeResourcesFit"] == one.plugin_hashes["NodeResourcesFit"]

@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 
 from ksched.experiments.progress import ConsoleWatcher
-from ksched.runs.run_spec import Outcome
+from ksched.runs.run_spec import RunOutcome
 from tests.unit.messages import Mentions
 
 
@@ -27,7 +27,7 @@ def test_the_time_left_is_an_estimate_only_while_pods_arrive(said) -> None:
     watcher, last = said
     watcher.running("a", 1000, 1000)
     assert "at least" in last()
-    watcher.finished(Outcome("a", "done"))
+    watcher.finished(RunOutcome("a", "done"))
     watcher.running("b", 500, 1000)
     assert " about " in last()
     watcher.running("b", 1000, 1000)

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from ksched.cluster.kubelet.execution.behavior import Usage
-from ksched.cluster.kubelet.execution.progress import Progress
+from ksched.cluster.kubelet.execution.progress import WorkProgress
 from ksched.cluster.kubelet.execution.work import Work
 from ksched.objects.core.pod import Container, Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, SUCCEEDED, WORKLOAD_ANNOTATION
@@ -45,7 +45,7 @@ class Processes:
     def __init__(self) -> None:
         self._workloads: dict[str, _Workload] = {}
         self._ordinals: dict[str, int] = {}  # by pod uid
-        self.progress: Progress | None = None
+        self.progress: WorkProgress | None = None
         """If None, a replacement pod repeats all work."""
         self.work: Work | None = None
         """If None, all pods run at the same speed."""

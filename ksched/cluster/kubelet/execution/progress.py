@@ -77,7 +77,7 @@ class _Run:
     """Replaces the checkpoint rules when a job policy stops it."""
 
 
-class Progress:
+class WorkProgress:
     """Work done by the processes of a cluster. Of several checkpoint rules, the first that matches applies.
 
     ``clock`` reads a pod's clock by uid; the default is virtual time.

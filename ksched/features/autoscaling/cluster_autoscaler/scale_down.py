@@ -34,7 +34,7 @@ _REPLICATED = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
 _SYSTEM = "kube-system"
 
 
-class Verdict(Enum):
+class Drainability(Enum):
     """The drainability of a pod."""
 
     STAYS = "goes with the node, nobody has to find a place for it"
@@ -49,7 +49,7 @@ def verdict(
     options: ClusterAutoscalerOptions,
     age: Callable[[str], int] = lambda timestamp: 0,
     disrupted: Mapping[str, int] = {},
-) -> Verdict:
+) -> Drainability:
     """Apply the drainability rules in upstream's order; the first match decides.
 
     ``age`` returns the time since a timestamp. ``disrupted`` counts, by key, what other nodes take of each budget.
@@ -57,27 +57,27 @@ def verdict(
     meta = pod.metadata
     is_stuck = meta.deletion_timestamp is not None and age(meta.deletion_timestamp) > grace_of(pod) + HEADROOM
     if is_mirror(pod) or is_daemon(pod) or is_stuck:
-        return Verdict.STAYS
+        return Drainability.STAYS
     safe = meta.annotations.get(SAFE_TO_EVICT)
     if safe in ("true", "on-completion"):
-        return Verdict.MOVES if safe == "true" else Verdict.WAITS
+        return Drainability.MOVES if safe == "true" else Drainability.WAITS
     owner = meta.controller
     if owner is None or (options.skip_nodes_with_custom_controller_pods and owner.kind not in _REPLICATED):
-        return Verdict.BLOCKS
+        return Drainability.BLOCKS
     budgets = list(budgets_of(objects, pod))
     if options.skip_nodes_with_system_pods and pod.namespace == _SYSTEM and not budgets:
         created = meta.creation_timestamp
         is_old = created is not None and age(created) > options.blocking_system_pod_distruption_timeout
-        return Verdict.MOVES if is_old else Verdict.BLOCKS
+        return Drainability.MOVES if is_old else Drainability.BLOCKS
     if safe == "false":
-        return Verdict.BLOCKS
+        return Drainability.BLOCKS
     if options.skip_nodes_with_local_storage:
         safe_volumes = pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")
         if any(volume not in safe_volumes for volume in local_volumes(pod)):
-            return Verdict.BLOCKS
+            return Drainability.BLOCKS
     if any((budget.status.disruptions_allowed or 0) <= disrupted.get(budget.key, 0) for budget in budgets):
-        return Verdict.BLOCKS
-    return Verdict.MOVES
+        return Drainability.BLOCKS
+    return Drainability.MOVES
 
 
 TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
@@ -221,7 +221,7 @@ class ScaleDown:
         numbers = {name: table.resources.get(name) for name in GPU_RESOURCES}
         return [name for name, number in numbers.items() if number is not None and table.allocatable[number, row] > 0]
 
-    def _with_verdict(self, name: str, *verdicts: Verdict) -> Iterator[PodView]:
+    def _with_verdict(self, name: str, *verdicts: Drainability) -> Iterator[PodView]:
         """List a node's pods that are not expendable and have one of these verdicts."""
         cutoff = self._options.expendable_pods_priority_cutoff
         return (
@@ -230,9 +230,9 @@ class ScaleDown:
 
     def _movable(self, name: str) -> Iterator[PodView]:
         """List the pods that would have to move or that block the node's removal."""
-        return self._with_verdict(name, Verdict.MOVES, Verdict.BLOCKS)
+        return self._with_verdict(name, Drainability.MOVES, Drainability.BLOCKS)
 
-    def _verdict(self, pod: PodView) -> Verdict:
+    def _verdict(self, pod: PodView) -> Drainability:
         return verdict(pod.pod, self._snapshot.objects, self._options, self._age, self._disrupted)
 
     def _age(self, timestamp: str) -> int:
@@ -241,7 +241,7 @@ class ScaleDown:
     def _find_places(self, name: str, places: set[str]) -> tuple[PodView, ...] | None:
         """Move the node's pods to other nodes; if one cannot move, change nothing and return None."""
         pods = tuple(self._movable(name))
-        if any(self._verdict(pod) is Verdict.BLOCKS for pod in pods):
+        if any(self._verdict(pod) is Drainability.BLOCKS for pod in pods):
             return None
         others = places - {name}
         with self._snapshot.trying() as keep:
@@ -265,7 +265,7 @@ class ScaleDown:
                 break
             if drain and sum(self.going.values()) >= options.max_drain_parallelism:
                 break
-            if self._cloud.spare(group) <= leaving[group] or any(self._with_verdict(name, Verdict.WAITS)):
+            if self._cloud.spare(group) <= leaving[group] or any(self._with_verdict(name, Drainability.WAITS)):
                 continue
             leaving[group] += 1
             self.going[name] = drain
@@ -277,7 +277,7 @@ class ScaleDown:
     def _empty(self, name: str) -> None:
         """Evict the node's pods once its taint has propagated."""
         pods = list(self._movable(name))
-        is_blocked = any(self._with_verdict(name, Verdict.WAITS, Verdict.BLOCKS))
+        is_blocked = any(self._with_verdict(name, Drainability.WAITS, Drainability.BLOCKS))
         if is_blocked or (pods and not self.going[name]):
             self._emptied(name, False)  # a pod arrived meanwhile
             return

@@ -30,7 +30,7 @@ _MOST_AT_ONCE = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Candidate:
+class DisruptionCandidate:
     """A node that may be disrupted, and the pods that would have to move."""
 
     name: str
@@ -73,7 +73,7 @@ class Consolidation:
         self._options = options
         self._samples = samples
 
-    def candidate(self, name: str) -> Candidate | None:
+    def candidate(self, name: str) -> DisruptionCandidate | None:
         """Build a candidate, or return None if the node or one of its pods must not be disrupted."""
         group = self._cloud.group_of(name)
         pool = None if group is None else self._options.pool_of(group)
@@ -91,10 +91,10 @@ class Consolidation:
             return None
         pods = tuple(filter(needs_a_node, snapshot.workload_on(name)))
         cost = 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)
-        return Candidate(name, pool, group, self._cloud.price(group), pods, cost)
+        return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, cost)
 
     def find(
-        self, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
+        self, candidates: Sequence[DisruptionCandidate], allowed: Mapping[str, int], places: Collection[str]
     ) -> Command | None:
         """Find the best command, if any.
 
@@ -113,7 +113,11 @@ class Consolidation:
         return next(filter(None, (self._without([one], places) for turn in turns for one in turn if one)), None)
 
     def still_holds(
-        self, command: Command, candidates: Sequence[Candidate], allowed: Mapping[str, int], places: Collection[str]
+        self,
+        command: Command,
+        candidates: Sequence[DisruptionCandidate],
+        allowed: Mapping[str, int],
+        places: Collection[str],
     ) -> Command | None:
         """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
         current = _within([one for one in candidates if one.name in command.nodes], allowed)
@@ -124,10 +128,10 @@ class Consolidation:
         found = self._without(current, places)
         return command if found is not None and found.replacement == command.replacement else None
 
-    def _may_move(self, one: Candidate) -> bool:
+    def _may_move(self, one: DisruptionCandidate) -> bool:
         return self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
 
-    def _several(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
+    def _several(self, candidates: Sequence[DisruptionCandidate], places: Collection[str]) -> Command | None:
         """Find by bisection the longest prefix of candidates that can be removed together."""
         low, high, found = 2, len(candidates), None
         while low <= high:
@@ -139,7 +143,7 @@ class Consolidation:
                 low, found = middle + 1, command
         return found
 
-    def _without(self, candidates: Sequence[Candidate], places: Collection[str]) -> Command | None:
+    def _without(self, candidates: Sequence[DisruptionCandidate], places: Collection[str]) -> Command | None:
         """Plan the removal of these nodes; return None if one cheaper machine cannot replace them."""
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
@@ -191,7 +195,7 @@ class Consolidation:
     def _is_spot(self, group: str) -> bool:
         return self._cloud.node(group, group).metadata.labels.get(CAPACITY_TYPE_LABEL) == "spot"
 
-    def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[Candidate]) -> bool:
+    def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[DisruptionCandidate]) -> bool:
         """Test whether a replacement saves money and is not of a type that could simply be kept."""
         if all(self._is_spot(one.group) for one in candidates) and any(
             self._is_spot(group) and packing.could_be(claim, group) for group in claim.groups
@@ -232,7 +236,7 @@ def eviction_cost(pod: PodView) -> float:
     return min(max(cost, -10.0), 10.0)
 
 
-def _within(candidates: Sequence[Candidate], allowed: Mapping[str, int]) -> list[Candidate]:
+def _within(candidates: Sequence[DisruptionCandidate], allowed: Mapping[str, int]) -> list[DisruptionCandidate]:
     """Select candidates in order, within their pools' disruption budgets."""
     left, chosen = dict(allowed), []
     for one in candidates:

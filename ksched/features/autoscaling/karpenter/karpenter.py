@@ -9,7 +9,13 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import PERIODIC
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.consolidation import Candidate, Command, Consolidation, Cycles, needs_a_node
+from ksched.features.autoscaling.karpenter.consolidation import (
+    Command,
+    Consolidation,
+    Cycles,
+    DisruptionCandidate,
+    needs_a_node,
+)
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.karpenter.packing import Packing
 from ksched.features.autoscaling.karpenter.termination import Termination, is_held_by_budget, protected_until
@@ -161,7 +167,7 @@ class Karpenter:
         until = self._quiet_until(name)
         return until is not None and max(until, self._nominated.get(name, 0)) <= self._kernel.now
 
-    def _candidates(self, nodes: Sequence[str]) -> list[Candidate]:
+    def _candidates(self, nodes: Sequence[str]) -> list[DisruptionCandidate]:
         """Select the nodes that may be disrupted now."""
         found = (self._consolidation.candidate(name) for name in nodes if self._is_quiet(name))
         return [candidate for candidate in found if candidate is not None]

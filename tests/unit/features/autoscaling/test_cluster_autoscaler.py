@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
-from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT, Verdict, verdict
+from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT, Drainability, verdict
 from ksched.framework.listers import Listers
 from ksched.objects import Node
 from ksched.objects.manifests import parse
@@ -114,7 +114,7 @@ def test_a_disruption_budget_keeps_a_node():
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r", "uid": "1", "controller": True}
     pod = parse(pod.to_dict() | {"metadata": pod.to_dict()["metadata"] | {"ownerReferences": [owner]}})
     options = ClusterAutoscalerOptions()
-    for allowed, expected in ((0, Verdict.BLOCKS), (1, Verdict.MOVES)):
+    for allowed, expected in ((0, Drainability.BLOCKS), (1, Drainability.MOVES)):
         objects = Listers([parse(budget | {"status": {"disruptionsAllowed": allowed}})])
         assert verdict(pod, objects, options) is expected
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.cluster.kubelet.execution.progress import Checkpoints, Progress
+from ksched.cluster.kubelet.execution.progress import Checkpoints, WorkProgress
 from ksched.sim.kernel import Kernel
 from ksched.testing import make_pod
 
@@ -13,7 +13,7 @@ WORK = ("train", 0)
 
 def progress(*rules):
     kernel = Kernel()
-    return kernel, Progress(kernel, [Checkpoints(**rule) for rule in rules], seed=1)
+    return kernel, WorkProgress(kernel, [Checkpoints(**rule) for rule in rules], seed=1)
 
 
 def pod(uid, **labels):
