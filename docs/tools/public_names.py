@@ -1,5 +1,8 @@
-"""Find the public Python names of a source tree: what the manual names, a documented package exports, or the shipped
-plugins and experiments import."""
+"""Find the public Python names of a source tree.
+
+A name is public if the manual names it, a documented package exports it, a shipped experiment imports it, or
+``public_names.txt`` lists it.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +21,7 @@ Name = tuple[str, str]
 """A module and a name in it."""
 
 PAGE = "public-api.md"
+LIST = "docs/tools/public_names.txt"
 _PACKAGE = r"ksched(?:_plugins)?"
 _IMPORT = re.compile(rf"^\s*from ({_PACKAGE}[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
 _DOTTED = re.compile(rf"(?<![\w./-]){_PACKAGE}(?:\.\w+)+(?::\w+)?")
@@ -45,13 +49,13 @@ def public_names(root: Path) -> set[Name]:
     named = {*_imported(text), *map(_resolve, set(_DOTTED.findall(text)))}
     packages = [found for module, name in named for found in _packages(module, name)]
     exported = {(package.__name__, name) for package in packages for name in getattr(package, "__all__", ())}
-    imported = {name for source in shipped_code(root) for name in _imports(source)}
+    imported = {name for path in root.glob("experiments/**/*.py") for name in _imports(path.read_text("utf-8"))}
     installed = {
         (point.module, point.attr)
         for group in ("plugins", "strategies")
         for point in entry_points(group=f"ksched.{group}")
     }
-    found = named | exported | imported | installed
+    found = named | exported | imported | installed | _read_names(root.glob(LIST))
     return {(module, name) for module, name in found if name and re.match(rf"{_PACKAGE}\b", module)}
 
 
@@ -62,7 +66,12 @@ def by_module(names: Iterable[Name]) -> Iterator[tuple[str, list[str]]]:
 
 def released_names(root: Path) -> set[Name]:
     """Read the names that the releases offered."""
-    lines = (line for path in root.glob("tests/released/*/imports.txt") for line in path.read_text().splitlines())
+    return _read_names(root.glob("tests/released/*/imports.txt"))
+
+
+def _read_names(files: Iterable[Path]) -> set[Name]:
+    """Read lines of the form ``module: name, name``."""
+    lines = (line for path in files for line in path.read_text("utf-8").splitlines() if not line.startswith("#"))
     return {
         (module, name) for module, _, names in (line.partition(": ") for line in lines) for name in names.split(", ")
     }

@@ -75,8 +75,8 @@ Everything else is internal, and may change or move without notice.
 
 ## Python
 
-A name is public if the manual names it, a package that the manual names exports it, or a shipped plugin or experiment
-imports it. So are its parameters, and those members of a class that the manual or that code uses.
+The names in this table are public. So are their parameters, and those members of a class that the manual, a shipped
+plugin or a shipped experiment uses. Shipped plugins may also import internal names.
 The [Python reference](../api/experiments.md) documents the main ones.
 The table includes the import paths of earlier releases.
 """

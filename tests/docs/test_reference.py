@@ -13,7 +13,7 @@ import typer
 import yaml
 from markup import markdown_table, plain_docstring
 from model_keys import said, sections
-from public_names import public_names
+from public_names import LIST, public_names
 from pydantic import BaseModel, Field
 from write_reference import COMMAND, FOLDER, MODELS, pages, shipped_plugins
 
@@ -220,7 +220,20 @@ def test_every_page_is_in_the_navigation() -> None:
 def test_the_public_api_lists_what_is_offered_and_nothing_internal() -> None:
     names = public_names(ROOT)
     documented, exported = ("ksched.benchmark", "run_benchmark"), ("ksched.sim", "Timer")
-    imported_by_a_plugin, by_an_experiment = ("ksched.errors", "nearest"), ("ksched.report.export.published", "same")
-    assert {documented, exported, imported_by_a_plugin, by_an_experiment} <= names
+    listed, by_an_experiment = ("ksched.errors", "nearest"), ("ksched.report.export.published", "same")
+    assert {documented, exported, listed, by_an_experiment} <= names
     assert [module for module, _ in names if module.startswith(("ksched.runs", "ksched.cluster.scheduler"))] == []
     assert [name for module, name in names if not hasattr(__import__(module, fromlist=[name]), name)] == []
+
+
+def test_an_import_by_a_shipped_plugin_does_not_make_a_name_public(tmp_path: Path) -> None:
+    files = {
+        "plugins/ksched_plugins/new.py": "from ksched.errors import of_plugin",
+        "experiments/new/run.py": "from ksched.errors import of_experiment",
+        LIST: "# a comment\nksched.errors: first, second\n",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text(text)
+    found = {name for module, name in public_names(tmp_path) if module == "ksched.errors"}
+    assert found == {"of_experiment", "first", "second"}
