@@ -90,7 +90,7 @@ def main() -> None:
         shipped = dict(zip(SHIPPED, (outcome.value for outcome in objective.map(SHIPPED)), strict=True))
         held_out = objective.held_out.seeds
     options.output.mkdir(parents=True, exist_ok=True)
-    (options.output / "searched.py").write_text(winner)
+    (options.output / "searched.py").write_text(winner, encoding="utf-8")
     print(winner, f"training: searched {value:.1f} s", *(f"{name} {wait:.1f} s" for name, wait in shipped.items()))
 
     # The first policy is the baseline: the shipped one that was best in training.

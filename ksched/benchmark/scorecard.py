@@ -14,6 +14,7 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite, load_suite
+from ksched.common.encoding import printable
 from ksched.report import statistics
 from ksched.report.analysis.collection import collect
 from ksched.report.analysis.comparison import SIGNIFICANT
@@ -202,7 +203,7 @@ class Scorecard:
         ]
         if self.missing:
             lines.append(f"Skipped without their data (see --data): {', '.join(self.missing)}.")
-        return "\n".join(lines)
+        return printable("\n".join(lines))
 
     def _table(self) -> list[str]:
         rows = [("scenario", "baseline", "speed-up [95% CI]", "better", "verdict")]

@@ -22,7 +22,7 @@ def main() -> None:
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
     os.environ.setdefault("NUMPY_MADVISE_HUGEPAGE", "0")
     from ksched.cli.app import app
-    from ksched.common.terminal import make_output_safe
+    from ksched.common.encoding import make_output_safe
     from ksched.errors import KschedError
 
     make_output_safe()

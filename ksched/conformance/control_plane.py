@@ -138,7 +138,7 @@ class ControlPlane:
             "clientConnection": {"kubeconfig": str(self.kubeconfig), **configuration.get("clientConnection", {})},
         }
         file = self.folder / f"kube-scheduler-{len(self._programs)}.yaml"
-        file.write_text(yaml.safe_dump(whole))
+        file.write_text(yaml.safe_dump(whole), encoding="utf-8")
         (self._metrics_port,) = free_ports(1)
         serving = (f"--bind-address={LOOPBACK}", f"--secure-port={self._metrics_port}", *_TLS_FILES)
         open_metrics = "--authorization-always-allow-paths=/metrics"

@@ -69,7 +69,7 @@ def replay(jobs: pd.DataFrame, nodes: pd.DataFrame, configuration: Mapping[str, 
         before = _cpu_ticks()
         asyncio.run(run.run(plane.kubeconfig))
         idle, total = (after - earlier for after, earlier in zip(_cpu_ticks(), before, strict=True))
-        attempts = Counter(_ATTEMPT.findall(scheduler.log.read_text(errors="replace")))
+        attempts = Counter(_ATTEMPT.findall(scheduler.log.read_text("utf-8", "replace")))
         metrics = plane.scheduler_metrics()
     pods = pd.DataFrame([{"job": name, **row, "attempts": attempts[name]} for name, row in run.rows.items()])
     pods = pods.reindex(columns=COLUMNS)
@@ -85,7 +85,7 @@ def replay(jobs: pd.DataFrame, nodes: pd.DataFrame, configuration: Mapping[str, 
 
 def _wait_until_ready(scheduler: Program) -> None:
     deadline = time.monotonic() + _START_S
-    while "Handlers synced" not in scheduler.log.read_text(errors="replace"):
+    while "Handlers synced" not in scheduler.log.read_text("utf-8", "replace"):
         if scheduler.exit_code is not None or time.monotonic() > deadline:
             raise InputError("kube-scheduler did not start", hint=scheduler.tail())
         time.sleep(0.1)
@@ -95,7 +95,7 @@ def _wait_until_ready(scheduler: Program) -> None:
 def _cpu_ticks() -> tuple[int, int]:
     """Return the machine's idle and total CPU time so far, or zeros where there is no /proc."""
     stat = Path("/proc/stat")
-    ticks = [int(word) for word in stat.read_text().split()[1:9]] if stat.exists() else [0] * 8
+    ticks = [int(word) for word in stat.read_text("ascii").split()[1:9]] if stat.exists() else [0] * 8
     return ticks[3] + ticks[4], sum(ticks)
 
 

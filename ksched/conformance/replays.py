@@ -82,7 +82,7 @@ def record(folder: Path, runs: int) -> Iterator[Path]:
         run = replay(jobs, nodes, source.data)
         file = folder / REAL / f"{policy}-{max(_real_runs(folder, policy), default=0) + 1}.csv"
         conditions = pd.DataFrame([{"run": file.stem, **run.conditions}])
-        earlier = log.read_text() if log.exists() else ""
+        earlier = log.read_text("utf-8") if log.exists() else ""
         with written_whole(file) as pods, written_whole(log) as rows:
             run.pods.to_csv(pods, index=False)
             rows.write(earlier + conditions.to_csv(index=False, header=not earlier))

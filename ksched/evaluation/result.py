@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import ksched
 from ksched import report
+from ksched.common.encoding import printable
 from ksched.errors import LessWorkWarning
 from ksched.experiments.store import writing
 
@@ -214,7 +215,7 @@ class Evaluation:
         return str(self.directory)
 
     def __repr__(self) -> str:
-        return self._printed.export_text(clear=False).rstrip()
+        return printable(self._printed.export_text(clear=False).rstrip())
 
     def _repr_html_(self) -> str:
         return self._printed.export_html(clear=False, inline_styles=True, code_format=_HTML)

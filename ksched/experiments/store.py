@@ -18,7 +18,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.common.files import file_sha256
+from ksched.common.files import file_sha256, replacing
 from ksched.errors import InputError
 from ksched.result_directory.axes import axis_columns, result_columns
 from ksched.result_directory.layout import SCHEMA_VERSION, TABLES, ResultDirectory, read_json
@@ -231,8 +231,8 @@ def update_dataset(store: ResultStore) -> None:
 
     pandas, DuckDB and Polars read a folder or a glob of this form and give every row its ``run``; joined with
     ``runs.parquet`` a row knows its axes. An axis that is called like a column of a result table is ``axis_<name>``
-    there (see ksched.result_directory.axes). The parts are links to the runs' own files: they cost no space, and a run
-    is committed by one rename as ever. Runs that today's plan does not need are left out.
+    there (see ksched.result_directory.axes). The parts are links to the runs' own files, or copies on a file system
+    without links. Runs that the current plan does not need are left out.
     """
     plan = store.plan()
     runs = plan.get("runs", [])
@@ -271,14 +271,16 @@ def _name(run_id: str) -> str:
 
 
 def _link(part: Path, file: Path) -> None:
+    """Link ``part`` to ``file``, or copy it. Windows restricts symbolic links, and exFAT has no links at all."""
     part.parent.mkdir(exist_ok=True)
     part.unlink(missing_ok=True)
-    try:
-        os.symlink(os.path.relpath(file, part.parent), part)
-    except FileExistsError:
-        return  # another sweep on this directory was quicker
-    except (OSError, NotImplementedError):
-        os.link(file, part)  # Windows allows symbolic links to few
+    for link, source in ((os.symlink, os.path.relpath(file, part.parent)), (os.link, file)):
+        with suppress(OSError, NotImplementedError):
+            link(source, part)
+        if part.exists():  # also if another sweep has just created it
+            return
+    with replacing(part, "cannot write results") as temporary:
+        shutil.copyfile(file, temporary)
 
 
 def _runs_table(axes: Mapping[str, str], runs: Sequence[Mapping[str, Any]], states: Mapping[str, str]) -> pa.Table:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import ksched
+from ksched.common.encoding import printable
 from ksched.errors import InputError, short_path
 from ksched.experiments.executors import PROCESSES, Executor, Processes, default_jobs, make_executor
 from ksched.experiments.file import SEED, load_experiment
@@ -45,7 +46,7 @@ class Sweep:
     result: SweepResult
 
     def __repr__(self) -> str:
-        return f"<Sweep: {self.result}; results are in {self.directory}>"
+        return printable(f"<Sweep: {self.result}; results are in {self.directory}>")
 
     @property
     def results(self) -> Results:

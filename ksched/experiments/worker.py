@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 import traceback
 from collections.abc import Callable
@@ -151,7 +152,8 @@ def _peak_memory_kib() -> int | None:
         with open("/proc/self/status", "rb") as status:
             return next(int(line.split()[1]) for line in status if line.startswith(b"VmHWM:"))
     except (OSError, StopIteration):
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss if resource else None
+        unit = 1024 if sys.platform == "darwin" else 1  # macOS counts bytes, and other systems KiB
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // unit if resource else None
 
 
 def describe(error: BaseException) -> str:

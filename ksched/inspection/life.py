@@ -18,6 +18,7 @@ from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.job_reports import JobEvent
+from ksched.common.encoding import printable
 from ksched.errors import InputError
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
@@ -54,7 +55,7 @@ class Life:
         self.table: pd.DataFrame = pd.DataFrame(list(rows), columns=["t_us", "component", "event"])
 
     def __repr__(self) -> str:
-        return self.text()
+        return printable(self.text())
 
     def text(self, limit: int | None = None) -> str:
         """Format one line per event, omitting the middle if there are more than ``limit``."""

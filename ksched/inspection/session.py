@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.encoding import printable
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
@@ -89,7 +90,7 @@ class RunSession:
     def __repr__(self) -> str:
         axes = " ".join(f"{axis}={value}" for axis, value in self.spec.axes.items())
         at = "over" if self._over else f"before decision {self.position} about {self.pod} at {self.time_s:g} s"
-        return f"<RunSession {axes}: {at}>"
+        return printable(f"<RunSession {axes}: {at}>")
 
     # -- where it stands ------------------------------------------------------------------------------------
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from ksched.common.encoding import printable
 from ksched.framework.explain.explanation import Explanation
 
 if TYPE_CHECKING:
@@ -33,7 +34,9 @@ class StoredExplanation(Explanation):
         return f"{self.pod.key} is pending: {decision.message()}{victims}"
 
     def __repr__(self) -> str:
-        return f"<Explanation from the stored tables: {self.answer}; see .ranking(), .rejections() and .notes>"
+        return printable(
+            f"<Explanation from the stored tables: {self.answer}; see .ranking(), .rejections() and .notes>"
+        )
 
     def rejections(self) -> pd.DataFrame:
         """Return one row per plugin and reason with its number of ``nodes``; ``node`` and ``code`` are None."""

@@ -16,6 +16,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
+from ksched.common.encoding import printable
 from ksched.documents import described, read_document, validated
 from ksched.errors import InputError
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
@@ -70,7 +71,7 @@ class Trace:
         return cls(manifest.model_copy(update={"rows": rows}), where, done.get)
 
     def __repr__(self) -> str:
-        return f"<Trace {self.name}: {self.workloads.num_rows:,} jobs, {self.pods.num_rows:,} pods>"
+        return printable(f"<Trace {self.name}: {self.workloads.num_rows:,} jobs, {self.pods.num_rows:,} pods>")
 
     @property
     def name(self) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.encoding import printable
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, Experiment, load_experiment
@@ -63,7 +64,7 @@ class Tuned:
 
     def __repr__(self) -> str:
         found = "; ".join(_format_values(values) for values in self.best)
-        return f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>"
+        return printable(f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>")
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ksched.common.encoding import printable
 from ksched.common.nouns import count
 from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decisions import Decision, ScoreDetail
@@ -149,7 +150,7 @@ class Explanation:
 
     def __repr__(self) -> str:
         fits = f"{self.feasible.sum()} of {len(self.nodes)} nodes can run it"
-        return f"<Explanation: {self.answer}; {fits}; see .ranking(), .score_table() and .rejections()>"
+        return printable(f"<Explanation: {self.answer}; {fits}; see .ranking(), .score_table() and .rejections()>")
 
     def rejections(self) -> pd.DataFrame:
         """Return one row per node and rejecting plugin: node, plugin, code, reason; several reasons joined by "; ".

@@ -92,7 +92,8 @@ def _start(external: ExternalScheduler, kubeconfig: Path, cwd: Path | None) -> P
     written, config = external.configuration, kubeconfig.with_name("config.yaml")
     connection = {**(written.get("clientConnection") or {}), "kubeconfig": str(kubeconfig)}
     config.write_text(
-        yaml.safe_dump({**written, "clientConnection": connection, "leaderElection": {"leaderElect": False}})
+        yaml.safe_dump({**written, "clientConnection": connection, "leaderElection": {"leaderElect": False}}),
+        encoding="utf-8",
     )
     command = [
         word.replace("{kubeconfig}", str(kubeconfig)).replace("{config}", str(config)) for word in external.command

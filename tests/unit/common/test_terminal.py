@@ -9,7 +9,8 @@ import sys
 import pytest
 from rich.console import Console
 
-from ksched.common.terminal import plain, print_table, same_in_all
+from ksched.common.encoding import plain
+from ksched.common.terminal import print_table, same_in_all
 
 HEADER = ["policy", "cluster", "seed", "cost"]
 ROWS = [["default", "cluster", "1", "16.164"], ["pack", "cluster", "1", "18.906"]]
