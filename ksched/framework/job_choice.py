@@ -117,6 +117,13 @@ class JobChooser:
                 plan.repeat()
                 return
 
+    def _state_of(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> dict[str, Float32Array]:
+        """Observe a plan in which no job needs to fit."""
+        rows = plan.waiting.nonzero()[0]
+        fits = plan.may_fit_on_nodes(rows) if len(rows) else np.zeros(0, np.bool_)
+        observer = _Observer(plan, jobs, self._shape_shares(plan.capacity, nodes))
+        return observer.choice(rows, fits, self.window).state
+
     def _shape_shares(self, capacity: Capacity, nodes: NodeView) -> FloatArray:
         """Return the shares of the cluster's cpu, memory and GPUs that a pod of each shape requests."""
         table = capacity.table

@@ -138,6 +138,10 @@ class PausedRun:
         """Return the state and ``info`` of the pending decision."""
         raise NotImplementedError
 
+    def observe_at_horizon(self) -> State:
+        """Return the state of a run that its horizon has ended, when no decision is pending."""
+        raise NotImplementedError
+
     def close(self) -> None:
         """Release the run."""
         self.simulation.cluster.close()
@@ -189,6 +193,11 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         number, spec = self._episodes.choose(seed, self.np_random)
         if not isinstance(self._reward, OfResults):  # nothing will read the table
             spec = replace(spec, config=spec.config | {"replay": spec.config["replay"] | {"decisions": "none"}})
+        self._taken, self._earned = list[int](), 0.0
+        return self._begin(number, spec)
+
+    def _begin(self, number: int, spec: RunSpec) -> tuple[State, dict[str, Any]]:
+        """Load a run, and simulate it up to the decision that follows the actions taken."""
         if number not in self._setups:
             if len(self._setups) == _MAX_KEPT:
                 self._setups.popitem()
@@ -196,7 +205,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             setup.trace().kept_results = {}
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
         self._setup = replace(self._setups[number], seed=spec.seed)
-        self._taken, self._earned = list[int](), 0.0
+        self._number = number
         try:
             with watching_for_handovers():
                 return self._observe(self._replay())
@@ -231,6 +240,17 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         if transition[2] or transition[3]:
             self.close()
         return transition
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out the simulation, which cannot be copied. A copy repeats the episode's actions instead."""
+        return vars(self) | {"_run": None, "_setups": {}, "_setup": None, "_is_running": self._run is not None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        is_running = state.pop("_is_running")
+        vars(self).update(state)
+        if is_running:
+            self._taken = [*self._taken]
+            self._begin(self._number, self._spec)
 
     def _replay(self) -> RunT:
         """Simulate the episode up to the present. Both paths give the same states, so the actions stay valid."""
@@ -271,6 +291,9 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
 
     def _observe(self, run: RunT) -> tuple[State, dict[str, Any]]:
         info = {"time_s": run.simulation.cluster.kernel.now / SECOND, "action_mask": self.action_masks()}
+        if run.mask is None and run.simulation.reached_horizon:  # learners bootstrap from this state
+            with ignoring_division_by_zero:
+                return run.observe_at_horizon(), info
         if run.mask is None:
             return {name: np.zeros(shape, dtype=np.float32) for name, shape in self._shapes.items()}, info
         state, more = run.observe()

@@ -10,14 +10,15 @@ import numpy as np
 
 from ksched.cluster.scheduler.scheduler import Considered
 from ksched.errors import InputError
-from ksched.framework import Outcome, Status
+from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking
 from ksched.framework.job_choice import is_valid
 from ksched.framework.observation import NODE_COLUMNS, POD_COLUMNS, QUEUE_COLUMNS, observe
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.simulation import Simulation
-from ksched.tables import NodeView
+from ksched.tables import NodeView, PodView
+from ksched.tables.factories import make_pod
 
 ID = "ksched/Scheduling-v0"
 """The environment id, registered with Gymnasium when :mod:`ksched.gym` is imported."""
@@ -82,10 +83,21 @@ class _NodeRun(PausedRun):
     def observe(self) -> tuple[State, dict[str, Any]]:
         _, cycle, decision = self._considered
         nodes = NodeView(self._scheduler.cache.table, self.rows) if self._by_rank else cycle.cluster
-        state = observe(cycle, decision.pod, nodes)
-        if unused := self._slots - len(self.rows):
+        return self._state(cycle, decision.pod, nodes), {"pod": decision.pod.key, "preferred": self._ranked[0]}
+
+    def observe_at_horizon(self) -> State:
+        scheduler, now = self._scheduler, self._kernel.now
+        framework, table = next(iter(scheduler.frameworks.values())), scheduler.cache.table
+        framework.pods.before_listing()
+        pod = next((queued.pod for _, queued in scheduler.queue.waiting()), None) or PodView(make_pod())
+        nodes = NodeView(table, np.arange(min(table.n, self._slots)))
+        return self._state(framework.new_cycle(pod, now=now), pod, nodes)
+
+    def _state(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> State:
+        state = observe(cycle, pod, nodes)
+        if unused := self._slots - len(nodes):
             state["nodes"] = np.concatenate([state["nodes"], np.zeros((unused, len(NODE_COLUMNS)), dtype=np.float32)])
-        return state, {"pod": decision.pod.key, "preferred": self._ranked[0]}
+        return state
 
 
 class SchedulingEnv(EpisodeEnv[_NodeRun]):
@@ -100,6 +112,9 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
 
     **An action whose mask is False** places the pod nowhere: it goes back to the queue as unschedulable, is retried by
     the usual rules, and ``info["invalid_action"]`` is True.
+
+    **A truncated step** returns the state at the horizon, with the next pod of the queue, or zeros for ``pod`` if
+    that is empty. No pod is scored then, so the slots hold the first nodes of the table.
 
     ``info`` also has ``time_s``, ``pod`` (its name) and ``preferred``, the slot that the policy's own scores would
     choose; at the end ``run_seed``. :meth:`node_names` maps slots to nodes. The arguments are those of :func:`make`.

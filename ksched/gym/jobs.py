@@ -17,6 +17,7 @@ from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation
+from ksched.tables import NodeView
 
 JOB_ID = "ksched/JobScheduling-v0"
 """The id of the environment that chooses jobs."""
@@ -71,6 +72,14 @@ class _JobRun(PausedRun):
     def observe(self) -> tuple[State, dict[str, Any]]:
         return self.choice.state, {}
 
+    def observe_at_horizon(self) -> State:
+        assert self.simulation.scheduler.jobs is not None
+        planner = self.simulation.scheduler.jobs.planner
+        agent: Agent = planner.policies[-1]
+        agent.ask = lambda question: None
+        plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
+        return agent._state_of(plan, jobs, NodeView(planner.capacity.table))
+
     def close(self) -> None:
         self._greenlet.throw()
         super().close()
@@ -92,8 +101,8 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
     ``info["action_mask"]`` mark the jobs that fit, and waiting while some job runs. An action whose mask is False
     counts as waiting, and ``info["invalid_action"]`` is True.
 
-    ``info`` also has ``time_s``, and at the end ``run_seed``. The arguments are those of :func:`make`. An episode must
-    stay in the thread that reset it.
+    ``info`` also has ``time_s``, and at the end ``run_seed``. A truncated step returns the state at the horizon.
+    The arguments are those of :func:`make`. An episode must stay in the thread that reset it.
     """
 
     def __init__(

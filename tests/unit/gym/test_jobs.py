@@ -1,7 +1,9 @@
 """An agent that chooses jobs: its observation, and the same run from a plugin that chooses as it does."""
 
+import copy
 import gc
 import math
+import pickle
 import weakref
 
 import numpy as np
@@ -210,3 +212,52 @@ def test_a_plugin_that_ignores_the_mask_fails():
 def test_wrong_arguments(keys, message):
     with pytest.raises(InputError, match=message):
         make(**keys)
+
+
+def test_a_truncated_step_observes_the_jobs_at_the_horizon():
+    env = make(replay=REPLAY | {"horizon": "40s"}, window=4)
+    (state, info), ends = env.reset(seed=1), (False, False)
+    while not any(ends):
+        state, _, *ends, info = env.step(info["action_mask"].argmax())
+    # a and c run on all four cores, and b, d and e have waited since 1 s.
+    longest = math.log1p(30 * 86_400)
+    assert ends == [False, True] and info["time_s"] == 40
+    assert state["jobs"][:, 0].tolist() == [0, 0, 0, 0] and state["jobs"][:, 3].tolist() == [1, 0.25, 0.25, 0]
+    assert state["jobs"][:3, 1] == pytest.approx(math.log1p(39) / longest)
+    assert state["cluster"] == pytest.approx([0, 14 / 16, 1, 3 / 7, math.log1p(11) / longest])
+
+
+@pytest.mark.parametrize("keys", [{}, {"candidates": 2}, {"cluster": {"full_model": True}}], ids=str)
+def test_a_truncated_step_observes_the_nodes_at_the_horizon(keys):
+    env = ksched.gym.make(JOBS[:2], nodes=NODES, replay={"horizon": "40s"}, **keys)
+    env.reset(seed=1)
+    state, _, *ends, _ = env.step(0)
+    assert ends == [False, True] and state in env.observation_space
+    assert state["nodes"][0, :2].tolist() == [0.5, 15 / 16] and state["pod"][:2].tolist() == [1, 1 / 16]
+
+
+@pytest.mark.parametrize("action", ["node", "job"])
+def test_a_horizon_may_find_the_cluster_empty(action):
+    jobs = JOBS[:2].assign(submit=[0, 500])
+    env = ksched.gym.make(jobs, nodes=NODES, action=action, replay={"horizon": "200s"})
+    env.reset(seed=1)
+    state, _, *ends, _ = env.step(0)
+    assert ends == [False, True] and state in env.observation_space
+    assert (state["nodes"][0] if action == "node" else state["cluster"])[:2].tolist() == [1, 1]
+
+
+@pytest.mark.parametrize("action", ["node", "job"])
+@pytest.mark.parametrize("copied", [copy.deepcopy, lambda env: pickle.loads(pickle.dumps(env))], ids=["deep", "pickle"])
+def test_a_copy_continues_the_episode_by_itself(action, copied):
+    def rest(env):
+        steps, ends = [], (False, False)
+        while not any(ends):
+            state, reward, *ends, _ = env.step(env.action_masks().argmax())
+            steps.append(({name: part.tolist() for name, part in state.items()}, reward))
+        return steps, env.reset()[1]["time_s"], env.np_random.random()
+
+    env = copied(make(action=action))
+    env.reset(seed=1)
+    env.step(0)
+    expected = rest(copied(env))
+    assert rest(env) == expected and len(expected[0]) == 4
