@@ -4,6 +4,8 @@ A session picks a class, a user (Zipf) and one of that user's templates, and sub
 are lognormal with a truncated Pareto tail, correlated with size. Only the arrival rate sets the load: the span is the
 shortest that keeps peak demand at the configured share of capacity.
 
+On a small cluster, one workload or session can exceed that share by itself. Such a draw is repeated with capped sizes.
+
 Draws are inverse transforms of uniform doubles from named streams, and times are rounded, so a configuration gives the
 same trace with any NumPy version and processor.
 """
@@ -13,13 +15,15 @@ from __future__ import annotations
 import json
 import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 import numpy as np
 import pyarrow as pa
 from scipy.special import ndtr, ndtri
 
+from ksched.common import limits
 from ksched.common.randomness import trace_generator
 from ksched.errors import InputError
 from ksched.objects.wellknown import ZONE_LABEL
@@ -39,6 +43,7 @@ from ksched.traces.trace import Array, Trace
 
 GIB = 1 << 30
 WINDOW_S = 600
+_CAPPED_ATTEMPTS = 5
 LONGEST_SPAN_S = 10 * 366 * 86_400
 ESTIMATES_S = np.array([60, 300, 600, 900, 1800, 3600, 7200, 14400, 28800, 43200, 86400, 172800, 604800])
 
@@ -53,7 +58,7 @@ def generate(config: GeneratorConfig) -> Trace:
         The trace.
 
     Raises:
-        InputError: A pod shape fits no node pool, or the load cannot be reached.
+        InputError: A pod shape fits no node pool, or even the smallest workload of a class exceeds the load.
 
     Examples:
         >>> from ksched.traces.generate import generate
@@ -63,8 +68,7 @@ def generate(config: GeneratorConfig) -> Trace:
     """
     pools = _scaled(config)
     draws = _Draws(config.seed)
-    work = _workloads(config, _templates(config, pools, draws), draws)
-    submit, span_s = _arrivals(config, pools, work, draws)
+    work, submit, span_s = _draw(config, pools, draws)
     tables = {
         "nodes": _nodes(config, pools),
         **_pod_tables(config, work, submit, draws),
@@ -79,6 +83,24 @@ def generate(config: GeneratorConfig) -> Trace:
         generator=config.model_dump(mode="json"),
     )
     return Trace.from_tables(manifest, tables, config.name)
+
+
+def _draw(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) -> tuple[_LogicalPods, Array, int]:
+    """Draw the workloads, their submission times and the span. Sizes are capped only if the load is unreachable."""
+    capacity = _capacity(pools)
+    targets: dict[str, float] = {r: capacity[r] * x for r, x in config.load.items() if capacity[r]}
+    with suppress(_UnreachableLoad):
+        work = _workloads(config, _templates(config, pools, draws, None), draws, None)
+        return work, *_arrivals(config, targets, work, draws, "arrival/position")
+    work = _workloads(config, _templates(config, pools, draws, targets), draws, targets)
+    for attempt in range(1, _CAPPED_ATTEMPTS):  # two large sessions may still arrive together
+        with suppress(_UnreachableLoad):
+            return work, *_arrivals(config, targets, work, draws, f"arrival/position/{attempt}")
+    return work, *_arrivals(config, targets, work, draws, f"arrival/position/{_CAPPED_ATTEMPTS}")
+
+
+class _UnreachableLoad(InputError):
+    """No arrival rate keeps the drawn workloads within the load target."""
 
 
 class _Draws:
@@ -168,24 +190,72 @@ class _Template:
         return f"{self.work_class.name}-{self.user:02d}-{self.number}"
 
 
-def _templates(config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws) -> list[_Template]:
-    """Draw the templates, in the order of class, user and number."""
+def _templates(
+    config: GeneratorConfig, pools: tuple[Pool, ...], draws: _Draws, caps: dict[str, float] | None
+) -> list[_Template]:
+    """Draw the templates, in the order of class, user and number.
+
+    With ``caps``, a template takes only those of its class's shapes and sizes that stay within these amounts, and a
+    gang only a size that its nodes can hold. If the class has none, it keeps its smallest size.
+    """
     result = []
     for work_class in config.classes:
         fits = [_fitting(shape, work_class, pools) for shape in work_class.shapes]
         scores = _size_scores(work_class.shapes)
         size = (config.users, config.templates_per_user)
         name = f"template/{work_class.name}"
-        shapes = _choose([s.weight for s in work_class.shapes], draws.uniform(f"{name}/shape", size))
+        counts = sorted(r.pods for r in work_class.replicas)
+        allowed = [s.weight * (caps is None or _pods_within(s, caps) >= counts[0]) for s in work_class.shapes]
+        weights = allowed if any(allowed) else [s.weight for s in work_class.shapes]
+        shapes = _choose(weights, draws.uniform(f"{name}/shape", size))
         replicas = _choose([r.weight for r in work_class.replicas], draws.uniform(f"{name}/replicas", size))
         run = draws.normal(f"{name}/run", size)
         choices = draws.uniform(f"{name}/constraints", (*size, 6))
         for user, number in np.ndindex(size):
             shape, pods = shapes[user, number], work_class.replicas[replicas[user, number]].pods
             needs = _constraints(config, work_class, fits[shape], choices[user, number].tolist())
+            if caps is not None:
+                most = min(pods, _pods_within(work_class.shapes[shape], caps))
+                if work_class.gang:
+                    most = min(most, _pods_on_nodes(config, work_class.shapes[shape], fits[shape], *needs))
+                pods = max((count for count in counts if count <= most), default=counts[0])
             drawn = (work_class.shapes[shape], pods, scores[shape], float(run[user, number]))
             result.append(_Template(work_class, user, number, *drawn, *needs))
     return result
+
+
+def _requests(shape: Shape) -> dict[str, int]:
+    """Return a pod's requests in millicores, bytes and thousandths of GPUs."""
+    return {
+        "cpu": round(shape.cpu * 1000),
+        "memory": round(shape.memory_gib * GIB),
+        "gpu": shape.gpus * shape.gpu_milli,
+    }
+
+
+def _pods_within(shape: Shape, amounts: Mapping[str, float]) -> int:
+    """Count the pods of a shape whose requests together stay within ``amounts``."""
+    counts = (int(amounts[r] // request) for r, request in _requests(shape).items() if request and r in amounts)
+    return min(counts, default=limits.REPLICAS.maximum)
+
+
+def _pods_on_nodes(
+    config: GeneratorConfig,
+    shape: Shape,
+    fits: list[Pool],
+    models: tuple[str, ...],
+    labels: tuple[tuple[str, str], ...],
+) -> int:
+    """Count the pods of a template that the empty cluster is sure to hold."""
+    required = dict(labels)
+    zones = len(config.zones) if required.pop(ZONE_LABEL, None) else 1
+    total = 0
+    for pool in fits:
+        if required.items() <= pool.labels.items() and (not models or pool.gpu_model in models):
+            gpu = pool.gpus * (1000 - 1000 % shape.gpu_milli)  # a share cannot span two devices
+            node = {"cpu": pool.cpu * 1000, "memory": pool.memory_gib * GIB, "gpu": gpu}
+            total += pool.count // zones * _pods_within(shape, node)
+    return total
 
 
 def _fitting(shape: Shape, work_class: WorkClass, pools: tuple[Pool, ...]) -> list[Pool]:
@@ -257,16 +327,14 @@ class _LogicalPods:
 
     def amounts(self) -> dict[str, Array]:
         """Return each workload's total demand, int64[n], in millicores, bytes and thousandths of GPUs."""
-        shapes = [t.shape for t in self.templates]
-        each = {
-            "cpu": [round(s.cpu * 1000) for s in shapes],
-            "memory": [round(s.memory_gib * GIB) for s in shapes],
-            "gpu": [s.gpus * s.gpu_milli for s in shapes],
-        }
-        return {r: np.array(values, dtype=np.int64)[self.template] * self.pods for r, values in each.items()}
+        each = [_requests(t.shape) for t in self.templates]
+        return {r: np.array([one[r] for one in each], dtype=np.int64)[self.template] * self.pods for r in each[0]}
 
 
-def _workloads(config: GeneratorConfig, templates: list[_Template], draws: _Draws) -> _LogicalPods:
+def _workloads(
+    config: GeneratorConfig, templates: list[_Template], draws: _Draws, caps: dict[str, float] | None
+) -> _LogicalPods:
+    """Draw the sessions and their workloads. With ``caps``, a session ends before it would exceed these amounts."""
     sessions = 64 + config.pods
     classes = _choose([c.weight for c in config.classes], draws.uniform("session/class", sessions))
     zipf = np.arange(1, config.users + 1) ** -config.user_zipf
@@ -275,6 +343,10 @@ def _workloads(config: GeneratorConfig, templates: list[_Template], draws: _Draw
     chosen = (classes * config.users + users) * config.templates_per_user + numbers
     repeat = _geometric(np.array([c.burst for c in config.classes])[classes], draws.uniform("session/size", sessions))
     replicas = np.array([t.replicas for t in templates])[chosen]
+    if caps is not None:
+        repeat = np.minimum(
+            repeat, np.array([max(_pods_within(t.shape, caps) // t.replicas, 1) for t in templates])[chosen]
+        )
     # Sessions, then workloads, until there are enough pods; the last workload is cut to fit.
     needed = int(np.searchsorted(np.cumsum(repeat * replicas), config.pods)) + 1
     session = np.repeat(np.arange(needed), repeat[:needed])
@@ -336,12 +408,12 @@ def _quantile(c: WorkClass, u: Array) -> Array:
 # ------------------------------------------------------------------------------------------------- the arrivals
 
 
-def _arrivals(config: GeneratorConfig, pools: tuple[Pool, ...], work: _LogicalPods, draws: _Draws) -> tuple[Array, int]:
+def _arrivals(
+    config: GeneratorConfig, targets: dict[str, float], work: _LogicalPods, draws: _Draws, stream: str
+) -> tuple[Array, int]:
     """Return the submission times (us), and the shortest span in whole seconds that keeps the load at its target."""
     sessions = int(work.session.max()) + 1
-    position = draws.uniform("arrival/position", sessions)
-    capacity = _capacity(pools)
-    targets: dict[str, float] = {r: capacity[r] * x for r, x in config.load.items() if capacity[r]}
+    position = draws.uniform(stream, sessions)
     amounts = {r: a for r, a in work.amounts().items() if r in targets and a.any()}
     _check_reachable(work, amounts, targets, config.seed)
     early = _at_start(work, amounts, targets)
@@ -368,7 +440,7 @@ def _check_reachable(work: _LogicalPods, amounts: dict[str, Array], targets: dic
             name = work.templates[work.template[largest]].work_class.name
             text = f"one workload of class {name} alone requests {share:.2f} times the target for {resource}"
             hint = "raise the load, add nodes, or make workloads smaller"
-            raise InputError(f"{text} (in the draw with seed {seed})", where=f"load.{resource}", hint=hint)
+            raise _UnreachableLoad(f"{text} (in the draw with seed {seed})", where=f"load.{resource}", hint=hint)
 
 
 def _shortest(excess: Callable[[int], float]) -> int:
@@ -376,7 +448,9 @@ def _shortest(excess: Callable[[int], float]) -> int:
     while excess(high) > 1:
         low, high = high, high * 2
         if high > LONGEST_SPAN_S:
-            raise InputError("no arrival rate keeps the load this low", where="load", hint="raise it, or add nodes")
+            raise _UnreachableLoad(
+                "no arrival rate keeps the load this low", where="load", hint="raise it, or add nodes"
+            )
     while high - low > 1:
         middle = (low + high) // 2
         low, high = (low, middle) if excess(middle) <= 1 else (middle, high)

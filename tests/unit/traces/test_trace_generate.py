@@ -168,3 +168,36 @@ def test_a_shape_that_fits_no_pool_is_named() -> None:
 def test_a_load_below_a_single_pod_cannot_be_met() -> None:
     with pytest.raises(InputError, match=r"load\.cpu: .*class \w+ .*[\d.]+ times"):
         generate(small(pods=50, load={"cpu": 1e-3}))
+
+
+def too_large_gangs(trace: Any) -> list[str]:
+    """Name the gangs that need more whole GPUs than the nodes of their models can give them."""
+    nodes, pods = trace.nodes.to_pylist(), {pod["workload_id"]: pod for pod in trace.pods.to_pylist()}
+
+    def most(pod: dict[str, Any]) -> int:
+        models = pod["gpu_models"]
+        return sum(n["gpu_count"] // pod["gpu_count"] for n in nodes if not models or n["gpu_model"] in models)
+
+    gangs = [row for row in trace.workloads.to_pylist() if row["gang_min"] > 1]
+    return [row["name"] for row in gangs if row["n_pods"] > most(pods[row["workload_id"]])]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("settings", "seed"),
+    [({"nodes": 12, "pods": 150}, 8), ({"nodes": 6, "pods": 2000}, 1), ({"nodes": 6, "load": {"gpu": 0.3}}, 1)],
+)
+def test_a_draw_that_exceeds_the_load_is_capped(settings: dict[str, Any], seed: int) -> None:
+    config = small(seed=seed, **settings)
+    trace = generate(config)
+    assert trace.pods.num_rows == config.pods and trace.content_hash == generate(config).content_hash
+    gpu_milli = column(trace.pods, "gpu_count").astype(int) * column(trace.pods, "gpu_milli")
+    by_workload = np.bincount(column(trace.pods, "workload_id"), gpu_milli)
+    assert 0 < by_workload.max() <= config.load["gpu"] * 1000 * column(trace.nodes, "gpu_count").sum()
+    assert too_large_gangs(trace) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "pods"), [(6, 40), (6, 200), (12, 150)])
+def test_every_draw_of_a_small_cluster_can_be_generated(nodes: int, pods: int) -> None:
+    assert {generate(small(nodes=nodes, pods=pods, seed=seed)).pods.num_rows for seed in range(1, 21)} == {pods}
