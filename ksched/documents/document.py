@@ -7,7 +7,8 @@ import json
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import partial, reduce
+from operator import getitem
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,7 +16,7 @@ import yaml
 
 from ksched.documents import json_text, yaml_dialect
 from ksched.documents.json_text import JsonPlaces
-from ksched.documents.yaml_dialect import YamlPlaces
+from ksched.documents.yaml_dialect import Verbatim, YamlPlaces
 from ksched.errors import InputError
 
 KeyPath = tuple[str | int, ...]
@@ -90,6 +91,22 @@ class Document:
     def written(self, path: Sequence[str | int]) -> str | None:
         """Return the source text of the scalar at ``path``, or None if unknown."""
         return None if self._places is None else self._places.written(path)
+
+    def as_typed(self, data: Any, path: KeyPath = ()) -> Any:
+        """Prepare an edited copy of the value at ``path`` for writing, so that unchanged scalars keep their text.
+
+        The text matters where a string is expected: ``yes`` would otherwise become ``true``, and ``1.10`` ``1.1``.
+        """
+        if not self.has(path):
+            return data
+        if isinstance(data, dict):
+            return {key: self.as_typed(value, (*path, key)) for key, value in data.items()}
+        if isinstance(data, list):
+            return [self.as_typed(item, (*path, index)) for index, item in enumerate(data)]
+        original = reduce(getitem, path, self.data)
+        is_unchanged = type(data) is type(original) and (data is original or data == original)
+        text = self.written(path) if is_unchanged and not isinstance(data, str) else None
+        return data if text is None else Verbatim(text)
 
     def part(self, data: Any, path: KeyPath, title: str) -> Document:
         """Wrap the ``data`` at ``path`` as a document, named ``title`` in messages."""

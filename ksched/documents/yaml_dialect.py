@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final
 
@@ -41,6 +42,16 @@ _BaseLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _BaseDumper: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
+@dataclass(frozen=True)
+class Verbatim:
+    """The source text of a number, boolean or null, which :func:`dump` writes unchanged: ``yes``, ``1.10``."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
 class _Loader(_BaseLoader):  # type: ignore[misc]
     """Resolves plain scalars as described above."""
 
@@ -51,7 +62,11 @@ class _Dumper(_BaseDumper):  # type: ignore[misc]
     def ignore_aliases(self, data: Any) -> bool:
         return True
 
+    def represent_verbatim(self, data: Verbatim) -> Any:
+        return self.represent_scalar(self.resolve(yaml.ScalarNode, data.text, (True, False)), data.text)
 
+
+_Dumper.add_representer(Verbatim, _Dumper.represent_verbatim)
 _Loader.yaml_implicit_resolvers = {
     first: [(tag, pattern) for tag, pattern in resolvers if tag not in (_TIMESTAMP, _INT, _FLOAT)]
     for first, resolvers in _BaseLoader.yaml_implicit_resolvers.items()

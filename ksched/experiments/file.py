@@ -221,8 +221,20 @@ def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict
             raise InputError(f"{name!r} is both an axis and a tuned argument", where=document.where(at))
         if not _AXIS_NAME.fullmatch(name):
             raise InputError(f"{name!r} cannot be the name of an argument", where=document.where(at))
-        found[name] = Axis(name, None, (AxisValue(str(argument.first), argument.first, at),))
+        text = str(typed_argument(document, tune, name, argument.first))
+        found[name] = Axis(name, None, (AxisValue(text, argument.first, at),))
     return found
+
+
+def typed_argument(document: Document, tune: TuneKeys, name: str, value: Any) -> Any:
+    """Return a value of a tuned argument for :func:`rewritten`. One of its ``choices`` keeps the user's text."""
+    at: KeyPath = ("tune", "arguments", name)
+    if document.has((*at, "choices")):
+        at = (*at, "choices")
+    for index, choice in enumerate(tune.arguments[name].choices or ()):
+        if type(choice) is type(value) and choice == value:
+            return document.as_typed(value, (*at, index))
+    return value
 
 
 def check_place(document: Document, keys: type[BaseModel]) -> None:
@@ -462,19 +474,16 @@ def _fragment(document: Document, target: str, raw: Any, at: KeyPath) -> Any:
 
 
 def plain_keys(experiment: Experiment) -> dict[str, Any]:
-    """Return the data of an experiment's file. Versions are strings, since YAML reads 1.30 as a number."""
-    data: dict[str, Any] = dict(experiment.document.data)
-    versions = experiment.axes.get("kubernetes")
-    if versions is not None and "kubernetes" in data:
-        data["kubernetes"] = versions.values[0].value
-    elif versions is not None:
-        data["axes"] = {**data["axes"], "kubernetes": {value.name: value.value for value in versions.values}}
-    return data
+    """Return the top-level keys of an experiment's file, to be edited and passed to :func:`rewritten`."""
+    return dict(experiment.document.data)
 
 
 def rewritten(experiment: Experiment, data: dict[str, Any], change: str) -> Experiment:
-    """Read ``data`` in place of an experiment's file. Errors name the file and the ``change``."""
-    (document,) = load_documents(dump([data]), f"{experiment.path} ({change})")
+    """Read ``data`` in place of an experiment's file. Errors name the file and the ``change``.
+
+    Values keep the text that the user typed. Pass those that move to another key through ``Document.as_typed``.
+    """
+    (document,) = load_documents(dump([experiment.document.as_typed(data)]), f"{experiment.path} ({change})")
     return read_experiment(document, experiment.path)
 
 

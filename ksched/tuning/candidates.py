@@ -7,7 +7,7 @@ from typing import Any
 
 from ksched.errors import InputError
 from ksched.experiments.expand import PLACEHOLDER
-from ksched.experiments.file import SEED, TARGETS, Experiment, plain_keys, rewritten
+from ksched.experiments.file import SEED, TARGETS, Experiment, plain_keys, rewritten, typed_argument
 
 Values = Mapping[str, Any]
 """Argument -> value."""
@@ -69,25 +69,29 @@ def with_candidates(
 
     The ``training`` experiment has the seeds and traces of ``train``, and of the other policies only the baseline.
     """
-    assert experiment.tune is not None
+    document, tune = experiment.document, experiment.tune
+    assert tune is not None
     policies: dict[str, Any] = {}
     for value in experiment.axes["policy"].values:
+        fragment = document.as_typed(value.value, value.at)
         if value.name == policy:
-            policies |= {name: filled(value.value, values) for name, values in candidates.items()}
+            for name, values in candidates.items():
+                typed = {key: typed_argument(document, tune, key, one) for key, one in values.items()}
+                policies[name] = filled(fragment, typed)
         elif not training or value.name == experiment.baseline["policy"]:
-            policies[value.name] = value.value
-    train = experiment.tune.train if training else {}
-    # What is an axis of the search may have been a single value.
+            policies[value.name] = fragment
+    train = document.as_typed(tune.train, ("tune", "train")) if training else {}
+    # A key that the search turns into an axis may have been a top-level key.
     data = {key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy", *train)}
     axes = {**data.get("axes", {}), "policy": policies, **train}
     data["axes"] = {"policy": policies} | axes if training else axes
     # The report answers whether the search reached its goal, unless the file asks for something else.
-    data.setdefault("primary", [*experiment.tune.goal, "scheduled_pods"])
+    data.setdefault("primary", [*tune.goal, "scheduled_pods"])
     return rewritten(experiment, data, "with values for its arguments")
 
 
 def check_train(experiment: Experiment) -> None:
-    """InputError where ``train`` is no choice of seeds and traces."""
+    """Raise InputError unless ``train`` names only seeds, traces and other axes that are not policies."""
     assert experiment.tune is not None
     for name in experiment.tune.train:
         if name not in experiment.axes and name not in (SEED, *TARGETS):

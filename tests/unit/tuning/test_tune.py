@@ -13,6 +13,9 @@ pytest.importorskip("optuna", reason="needs the extra tune")
 
 import ksched
 from ksched.errors import InputError
+from ksched.experiments.expand import expand
+from ksched.experiments.file import load_experiment, plain_keys, rewritten
+from ksched.tuning.candidates import with_candidates
 from tests.unit.experiments.small import GIB, S, make_trace
 
 # Spread out, the small pods leave no room for the large ones; packed they do.
@@ -155,3 +158,46 @@ def test_a_trial_that_exceeds_the_time_limit_has_no_result(folder: Path) -> None
     assert tuned.best == ({"loops": tuned.trials["loops"][1]},)
     with pytest.raises(InputError, match="Dask"):
         ksched.tune(path, folder / "limited", executor="dask://localhost:1")
+
+
+TYPED = """
+name: typed
+kubernetes: 1.30
+axes:
+  policy:
+    default: {args: {P: {mode: off}}}
+    mine: {args: {P: {mode: 0x10, version: "${version}", text: "v${version}", weight: "${weight}"}}}
+trace: {generate: {pools: [{labels: {spot: yes, release: 1.10, none: null, quoted: "yes"}}]}}
+tune:
+  arguments: {version: [1.10, 1.20], weight: {from: 1, to: 9}}
+  goal: job_wait_mean
+  train: {trace: {other: {generate: {zones: [1e3, no]}}}}
+"""
+
+
+@pytest.mark.parametrize("training", [False, True])
+def test_candidates_keep_the_text_of_every_value(tmp_path: Path, training: bool) -> None:
+    (tmp_path / "typed.yaml").write_text(TYPED)
+    original = load_experiment(tmp_path / "typed.yaml")
+    assert original.axis_values["version"] == ["1.10"]
+    experiment = with_candidates(original, "mine", {"best": {"version": 1.2, "weight": 3}}, training=training)
+    default, best = expand(experiment)
+    assert experiment.axis_values["kubernetes"] == ["1.30"]
+    assert default.policy.written(("args", "P", "mode")) == "off"
+    assert best.policy.data["args"]["P"] == {"mode": 16, "version": 1.2, "text": "v1.20", "weight": 3}
+    assert [best.policy.written(("args", "P", key)) for key in ("mode", "version")] == ["0x10", "1.20"]
+    if training:
+        assert [best.trace.written(("generate", "zones", index)) for index in (0, 1)] == ["1e3", "no"]
+    else:
+        labels = best.trace.data["generate"]["pools"][0]["labels"]
+        assert labels == {"spot": True, "release": 1.1, "none": None, "quoted": "yes"}
+        written = [best.trace.written(("generate", "pools", 0, "labels", key)) for key in labels]
+        assert written == ["yes", "1.10", "null", "yes"]
+
+
+def test_an_edited_value_does_not_get_its_former_text(tmp_path: Path) -> None:
+    (tmp_path / "e.yaml").write_text("name: e\ntrace: {path: t, edit: {load: 1.50, to: 1.50}}")
+    original = load_experiment(tmp_path / "e.yaml")
+    keys = plain_keys(original) | {"trace": {"path": "t", "edit": {"load": 3.0, "to": 1.5}}}
+    document = rewritten(original, keys, "with another load").document
+    assert [document.written(("trace", "edit", key)) for key in ("load", "to")] == ["3.0", "1.50"]
