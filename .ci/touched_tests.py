@@ -35,6 +35,10 @@ ALSO_TESTED_IN = {
     "ksched/features/usage": ["tests/unit/report/test_effects.py"],
     "ksched/framework/jobs": ["tests/plugins/job_policies", "tests/plugins/backfilling"],
     "ksched/result_directory": ["tests/unit/experiments/test_store.py", "tests/unit/report/test_results.py"],
+    "ksched/runs/direct": [
+        "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables",
+        "tests/combinations/test_unlisted.py",
+    ],
     "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
     "plugins/ksched_plugins/compat": ["tests/released"],
     "plugins/ksched_plugins/examples": ["tests/plugins/packing"],

@@ -20,6 +20,8 @@ def selected(*paths):
         ("ksched/features/faults/injector.py", "tests/unit/features/faults"),
         ("ksched/features/autoscaling/karpenter/packing.py", "tests/unit/features/autoscaling"),
         ("ksched/accounting/derive.py", "tests/unit/runs/jobs"),
+        ("ksched/runs/direct/rows.py", "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables"),
+        ("ksched/runs/direct/rows.py", "tests/unit/runs/direct"),
         ("ksched/contract/probe.py", "tests/unit/contract"),
         ("ksched/cluster/scheduler/binding.py", "tests/unit/cluster/scheduler"),
         ("ksched/cli/explain.py", "tests/e2e/test_explain_cli.py"),
@@ -45,7 +47,7 @@ def test_every_package_selects_tests_of_its_own():
 
 def test_the_listed_paths_exist():
     for source, tests in SCRIPT["ALSO_TESTED_IN"].items():
-        assert [path for path in (source, *tests) if not (ROOT / path).exists()] == []
+        assert [path for path in (source, *tests) if not (ROOT / path.partition("::")[0]).exists()] == []
 
 
 def test_a_file_is_not_selected_beside_its_folder():
