@@ -158,7 +158,7 @@ def _print_verdict(totals: Agreement, version: str, shown: int, out: Path | None
 
 
 def compare_sessions(file: Path, tags: set[str], most: int) -> None:
-    """Send recorded requests to the modelled api-server. Shows ``most`` differences; exit code 1 if there are any."""
+    """Send recorded requests to the modelled api-server. Show up to ``most`` differences, and exit with 1 if any."""
     from ksched.conformance.recordings import read_sessions
     from ksched.conformance.sessions import DEVIATIONS, SessionAgreement, replay
 
@@ -192,7 +192,7 @@ def compare_sessions(file: Path, tags: set[str], most: int) -> None:
 
 
 def compare_scenarios(file: Path, tags: set[str], most: int) -> None:
-    """Replay recorded scenarios and compare all that was written. Exit code 1 if one does not agree."""
+    """Replay recorded scenarios and compare their writes. Exit with 1 if one differs."""
     from ksched.conformance.histories import field_differences
     from ksched.conformance.scenarios import check_scenario, read_scenarios
 

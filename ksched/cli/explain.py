@@ -1,4 +1,4 @@
-"""``ksched explain`` and ``ksched life``: why a pod goes where it goes, and what happened to it in a recorded run."""
+"""``ksched explain`` and ``ksched life``: explain a pod's placement, and show its timeline in a stored run."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def _of_manifests(
     gc.disable()
     by_file = {path: _read(path) for path in manifests}
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
-    gc.freeze()  # a large cluster stays as it is: collections need not look at it again and again
+    gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
     gc.enable()
     configuration = None
     if profile is not None:
@@ -119,7 +119,7 @@ def _of_manifests(
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:
-        # Objects do not know their file. It is the one whose objects alone give the same error.
+        # Objects do not record their file, so find the file whose objects alone give the same error.
         for path, own in by_file.items() if error.where is None else ():
             try:
                 Manifests(own)

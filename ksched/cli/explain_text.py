@@ -1,7 +1,7 @@
-"""An explanation as text for a terminal: which filter rejected which nodes, every plugin's scores, and the choice.
+"""Format an explanation for a terminal: rejections by filter, every plugin's scores, and the chosen node.
 
-Rejections are grouped by filter and reason, because a large cluster rejects hundreds of nodes for three reasons. The
-ranking shows points only; where they come from is spelled out for the chosen node and the next best.
+Rejections are grouped by filter and reason, since a large cluster has many nodes but few reasons. The ranking shows
+only points; their calculation is shown for the chosen node and the runner-up.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ksched.framework.explain.obstacles import Obstacle
 
 _DETAILED = 2
-"""Nodes whose points are spelled out unless the user names some: the best and the one it beat."""
+"""The number of nodes whose scores are shown in detail, unless the user names some."""
 _HEADER_WIDTH = 12
 _TITLE = "bold"
 _NUMBER_COLUMNS = ("raw", "normalised", "weight", "points")
@@ -166,7 +166,7 @@ def _title(console: Console, text: str) -> None:
 
 
 def _detailed(explanation: Explanation, shown: pd.DataFrame, *, whole: bool) -> list[str]:
-    """Return the nodes to spell out: those the user named, or else the chosen one and the next best."""
+    """Return the nodes to show in detail: those the user named, or else the chosen one and the runner-up."""
     names: list[str] = shown["node"].tolist()
     if not whole:
         return names

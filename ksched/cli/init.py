@@ -44,7 +44,7 @@ def _point_at_copies(folder: Path) -> None:
         file.write_text(file.read_text(encoding="utf-8").replace("experiments/quickstart/", ""), encoding="utf-8")
 
 
-# The two files ``ksched init`` writes for a policy of one's own.
+# The two files that ``ksched init`` writes for a custom policy.
 POLICY = '''\
 """A policy template. Check it with: ksched plugins check my_policy.py:MyPolicy"""
 

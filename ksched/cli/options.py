@@ -11,7 +11,7 @@ from ksched.errors import InputError
 
 
 def output_option(*forms: str) -> Any:
-    """``-o`` for a command that prints in one of ``forms``."""
+    """Declare ``-o`` for a command that prints in one of ``forms``."""
 
     def known(form: str) -> str:
         if form not in forms:
@@ -35,7 +35,7 @@ ProfileOption = Annotated[
     ),
 ]
 
-# Of commands that rebuild a recorded run.
+# Options of the commands that re-simulate a stored run.
 RunId = Annotated[str | None, typer.Option(metavar="ID", help="Select a run by its id or an id prefix.")]
 RunAxes = Annotated[
     list[str] | None, typer.Option(metavar="AXIS=VALUE", help="Select a run; defaults to the first seed.")
@@ -47,7 +47,7 @@ DataFolder = Annotated[
     Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that do not ship with ksched.")
 ]
 
-# Of the commands for traces.
+# Options of the trace commands.
 TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or a name from `ksched traces list`.")]
 RawData = Annotated[
     Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces; default: $KSCHED_DATA.")

@@ -74,7 +74,7 @@ def list_(
     columns = list(frame.columns)
     axes, own = columns[: columns.index("run_id")], columns[columns.index("error") + 1 :]
     shown = frame[["run_id", *axes, *(name for name in _LISTED if name not in axes), *own]].copy()
-    shown[axes] = shown[axes].fillna("any")  # an axis that makes no difference to a run has no value there
+    shown[axes] = shown[axes].fillna("any")  # a run has no value for an axis that does not affect it
     header, rows = list(map(str, shown.columns)), _cells(shown)
     same = [name for name in same_in_all(header, rows) if name in axes]
     print_table(out, header, rows, dispensable=(*(name for name in _LESS if name not in axes), *same))

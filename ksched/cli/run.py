@@ -26,7 +26,7 @@ console = Console(stderr=True)
 out = Console()
 
 _SHOWN_RUNS = 200
-"""Rows of a plan on a terminal; the rest is counted."""
+"""The most rows of a plan to print; the rest are only counted."""
 
 ExperimentFile = Annotated[Path, typer.Argument(help="An experiment file, or the folder with its experiment.yaml.")]
 Output = Annotated[
@@ -201,7 +201,7 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
     states = [directory.state(spec.run_id) for spec in plan.selected]
     axes = list(plan.experiment.axes)
     rows = [
-        # An axis that makes no difference to a run has no value there.
+        # A run has no value for an axis that does not affect it.
         [spec.run_id, *(spec.axes.get(axis, "any") for axis in axes), state]
         for spec, state in list(zip(plan.selected, states, strict=True))[:_SHOWN_RUNS]
     ]
@@ -216,7 +216,7 @@ _SHOWN_PLUGINS = 20
 
 
 def print_timing(sweep: Sweep) -> None:
-    """Print the plugins' time, summed over the runs that were made just now."""
+    """Print each plugin's time, summed over the runs of this invocation."""
     from ksched.inspection.timing import per_plugin, timing
 
     console = Console(highlight=False)

@@ -1,4 +1,4 @@
-"""``ksched serve``: the modelled cluster for kubectl and every other client of Kubernetes."""
+"""``ksched serve``: serve the modelled cluster to kubectl and other Kubernetes clients."""
 
 from __future__ import annotations
 

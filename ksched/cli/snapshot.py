@@ -1,4 +1,4 @@
-"""``ksched snapshot``: a cluster in one file, as far as scheduling depends on it. kubectl fetches it, read only."""
+"""``ksched snapshot``: export a cluster's scheduling state to one file, with read-only kubectl calls."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
     where = f"kubectl get {resources[0]}{',...' if resources[1:] else ''}"
     asked = [*command, ",".join(resources), "--all-namespaces", "-o", "json"]
     try:
-        # A question for a password could not be seen.
+        # Output is captured, so the user would not see a password prompt.
         done = subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     except OSError as error:
         raise InputError(f"{command[0]} cannot be run: {error.strerror}", where=where) from None

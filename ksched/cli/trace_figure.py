@@ -13,7 +13,7 @@ from ksched.traces.measures import WEEKDAYS, Jobs
 
 WIDTH, HEIGHT = 230, 150
 STEPS = 200
-"""Points of a curve."""
+"""The number of points in a curve."""
 
 
 def workload(name: str, jobs: Jobs) -> Figure:

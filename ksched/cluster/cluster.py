@@ -184,9 +184,9 @@ class Cluster:
         return is_there and backend.node in self.kubelets.by_node
 
     def close(self) -> None:
-        """Let go of everything. Neither the cluster nor any part of it can be used afterwards.
+        """Release all references. Neither the cluster nor any part of it can be used afterwards.
 
-        The parts refer to each other in circles, so without this a finished run would stay in memory until the
+        The parts refer to each other in cycles, so without this a finished run would stay in memory until the
         garbage collector looks through all of it. What kubelets and controllers watch is left to the collector.
         """
         for scheduler in self.schedulers:

@@ -63,7 +63,7 @@ class Document:
         self._begin = line
 
     def forget(self) -> None:
-        """Let go of data and text, and keep the line for messages about later documents."""
+        """Release the data and text, and keep the line for messages about later documents."""
         self.file, self.text = _place(self.file, self._begin), ""
         self.data = self._places = None
 

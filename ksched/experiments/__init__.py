@@ -1,4 +1,4 @@
-"""Experiments: files, plans, runs in parallel processes, and the directory their results go to."""
+"""Experiment files, their plans, parallel execution, and result directories."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _HOME = {
 
 
 def __getattr__(name: str) -> Any:
-    # Late, so that a worker process imports only what a simulation needs.
+    # Imported on first use, so that a worker process loads only what a simulation needs.
     if name not in _HOME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from importlib import import_module

@@ -24,7 +24,7 @@ from ksched.experiments.worker import OnProgress, Task, at_most_every
 from ksched.runs.run_spec import RunOutcome
 
 _IN_FLIGHT_PER_WORKER = 2
-"""One run to compute and one to go on with; 100,000 runs do not sit in the scheduler."""
+"""One running and one queued task per worker; the remaining runs stay in the runner's queue."""
 _CONNECT_S = 10
 _POLL_S = 0.2
 _REPORT_EVERY_S = 1.0
@@ -64,7 +64,7 @@ class DaskCluster(Executor):
         self._client.subscribe_topic(self._topic, lambda event: self._progress.put(event[1]))
 
     def room(self) -> list[str]:
-        """Two runs for every worker there is now. Which worker gets a run is the scheduler's choice."""
+        """Return two slots per current worker. The Dask scheduler assigns the runs."""
         return [self._group] * (_IN_FLIGHT_PER_WORKER * len(self._workers()) - len(self._futures))
 
     def _workers(self) -> dict[str, int]:
@@ -140,7 +140,7 @@ class DaskCluster(Executor):
 
 
 def _do(task: Task, topic: str) -> RunOutcome:
-    """Runs in a Dask worker."""
+    """Execute a task in a Dask worker."""
     from distributed import get_worker
 
     if not (task.store.root / "plan.json").is_file():

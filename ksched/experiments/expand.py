@@ -1,4 +1,4 @@
-"""From an experiment file to its cells: the cartesian product of the axes, fragments merged, placeholders filled."""
+"""Expand an experiment into cells: take the product of the axes, merge fragments and fill placeholders."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _MOUNTED = {"replay": "trace", "kubernetes": "cluster", **dict.fromkeys(LATER_TA
 
 @dataclass(frozen=True)
 class Fragment:
-    """A merged and filled fragment that knows where its values were written (a source of ksched.documents)."""
+    """A merged and filled fragment that maps its values to their places in the file, for ksched.documents."""
 
     data: dict[str, Any]
     document: Document
@@ -31,23 +31,23 @@ class Fragment:
     """The source text of each substituted placeholder value, by its path in ``data``."""
 
     def where(self, path: Sequence[str | int] = ()) -> str:
-        """``file:line: dotted.path`` of the value at ``path``."""
+        """Return ``file:line: dotted.path`` of the value at ``path``."""
         return self.document.where(self._origin(path))
 
     def place(self, path: Sequence[str | int] = ()) -> str | None:
-        """``file:line`` of the value at ``path``."""
+        """Return ``file:line`` of the value at ``path``."""
         return self.document.place(self._origin(path))
 
     def name(self, path: Sequence[str | int]) -> str:
-        """The path, in the file, of the value at ``path``."""
+        """Return the dotted path in the file of the value at ``path``."""
         return self.document.name(self._origin(path))
 
     def written(self, path: Sequence[str | int]) -> str | None:
-        """The value at ``path`` as it was typed."""
+        """Return the source text of the value at ``path``."""
         return self.filled.get(tuple(path)) or self.document.written(self._origin(path))
 
     def _origin(self, path: Sequence[str | int]) -> KeyPath:
-        """The path in the file of the value at ``path``: in the last of the merged fragments that has it."""
+        """Find the value at ``path`` in the file: it is in the last merged fragment that has it."""
         for mount, part in reversed(self.parts):
             written = (*part, *path[len(mount) :])
             if tuple(path[: len(mount)]) == mount and self.document.has(written):
@@ -57,7 +57,7 @@ class Fragment:
 
 @dataclass(frozen=True)
 class Cell:
-    """One point of the grid: a value of every axis, and the fragments that follow from it."""
+    """One point of the grid: a value of every axis, and the resulting fragments."""
 
     axes: dict[str, str]
     seed: int
@@ -134,7 +134,7 @@ def merge(ground: Any, over: Any) -> Any:
 
 
 def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str]) -> Fragment:
-    """Put the values of one cell in the place of ``${axis}`` everywhere in a fragment, and note the axes ``used``."""
+    """Substitute a cell's values for each ``${axis}`` in a fragment, and add those axes to ``used``."""
 
     def fill(data: Any, at: KeyPath) -> Any:
         if isinstance(data, dict):
@@ -146,7 +146,7 @@ def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, A
         whole = PLACEHOLDER.fullmatch(data)
         if whole is None:
             return spelled(data, at)
-        # A placeholder alone keeps the value's type; of an axis of fragments it means the fragment's name.
+        # A lone placeholder keeps the value's type. For an axis of fragments it gives the fragment's name.
         value = value_of(whole[1], at)
         fragment.filled[at] = value.name
         return value.value if axes[whole[1]].target is None else value.name

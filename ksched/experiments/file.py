@@ -13,12 +13,12 @@
       seed: {range: [42, 51]}
     trace: {path: ../../traces/quickstart, replay: {mode: timestamp}}
 
-The axes ``policy``, ``trace``, ``cluster``, ``seed`` and ``kubernetes`` (versions, such as "1.36") mean what they are
-called, and so do ``faults``, ``traffic`` and ``autoscaling``, which are keys of the cluster; each may also stand at the
+The axes ``policy``, ``trace``, ``cluster``, ``seed`` and ``kubernetes`` (versions, such as "1.36") have a built-in
+meaning, and so do ``faults``, ``traffic`` and ``autoscaling``, which are keys of the cluster; each may also be given at the
 top level as one value. Any other axis is either used by a placeholder ``${axis}``
 inside a fragment or carries ``target:`` and ``values:``, fragments that are merged into every policy, trace, cluster or
-replay, or versions of Kubernetes. ``metrics:`` lists metrics of one's
-own for the report, each ``module:function`` or ``path/to/file.py:function``. ``probes`` names further measures to
+replay, or versions of Kubernetes. ``metrics:`` lists custom
+metrics for the report, each ``module:function`` or ``path/to/file.py:function``. ``probes`` names further measures to
 record (:mod:`ksched.runs.recording.probes`), ``exports`` files that ``ksched run`` writes beside the results.
 """
 
@@ -49,7 +49,7 @@ from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 
 LATER_TARGETS = tuple(FEATURE_KEYS)
-"""An axis with one of these names is still the user's own if it has plain values or a target, as in 0.1.0."""
+"""An axis with one of these names is user-defined if it has plain values or a target."""
 TARGETS = ("policy", "trace", "cluster", "replay", "kubernetes", *LATER_TARGETS)
 _WORD_TARGETS = ("on_preemption",)
 """Targets whose value is a word instead of a mapping."""
@@ -71,7 +71,7 @@ class AxisValue:
 
 @dataclass(frozen=True)
 class Axis:
-    """A named list of values; ``target`` says what the values are fragments of (None: placeholders or seeds)."""
+    """A named list of values. They are fragments of ``target``, or placeholder values or seeds if that is None."""
 
     name: str
     target: str | None
@@ -238,7 +238,7 @@ def typed_argument(document: Document, tune: TuneKeys, name: str, value: Any) ->
 
 
 def check_place(document: Document, keys: type[BaseModel]) -> None:
-    """InputError for an option of the cluster or the replay that stands at the top; ``keys`` are those that may."""
+    """Raise InputError for a cluster or replay option at the top level, unless it is one of ``keys``."""
     places = (
         ("cluster", ClusterOptions, "cluster: {{{}: ...}}"),
         ("replay", ReplayOptions, "trace: {{path: ..., replay: {{{}: ...}}}}"),

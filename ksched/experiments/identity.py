@@ -36,7 +36,7 @@ def run_identity(
     plugin_hashes: Mapping[str, str],
     seed: int,
 ) -> dict[str, Any]:
-    """Everything a run's id is made of, JSON-ready. ``config`` is canonical: defaults filled in, no paths."""
+    """Collect the inputs of a run's id as JSON values. ``config`` is canonical: it has all defaults and no paths."""
     return {
         "schema_version": SCHEMA_VERSION,
         "ksched": run_digest(),
@@ -53,5 +53,5 @@ def run_id(identity: Mapping[str, Any]) -> str:
 
 
 def installed_ksched() -> dict[str, str]:
-    """Return the ksched this process runs: version, and hash of the source that runs execute."""
+    """Return the version of ksched in this process, and the hash of the source that runs execute."""
     return {"version": __version__, "source": run_digest()}

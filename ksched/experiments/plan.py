@@ -45,7 +45,7 @@ from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 
 MANY_CELLS = 10_000
-"""Above this a sweep is probably a slip; it has to be confirmed."""
+"""A larger sweep is probably a mistake, and needs confirmation."""
 
 
 class ImportNotes(NamedTuple):
@@ -57,7 +57,7 @@ class ImportNotes(NamedTuple):
 
 @dataclass(frozen=True)
 class PlannedRun:
-    """A run and the cells of the grid it answers."""
+    """A run and the grid cells that share it."""
 
     spec: RunSpec
     cells: tuple[dict[str, str], ...]
@@ -65,13 +65,13 @@ class PlannedRun:
 
 @dataclass(frozen=True, repr=False)
 class Plan:
-    """All runs of an experiment in the order of its file, and those that were asked for."""
+    """All runs of an experiment in file order, and the selected ones."""
 
     experiment: Experiment
     runs: tuple[PlannedRun, ...]
     selected: tuple[RunSpec, ...]
     unresolved: int
-    """Cells that were not asked for and cannot be planned now, for example because their trace is not here."""
+    """Unselected cells that cannot be planned, for example because their trace is missing."""
     imports: Mapping[str, ImportNotes] = field(default_factory=dict)
     """By trace name. They belong to the plan because runs are shared between traces with equal tables."""
     most_pods: int = 0
@@ -81,7 +81,7 @@ class Plan:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
 
     def to_json(self) -> dict[str, Any]:
-        """plan.json: what the grid is and which run answers which cell."""
+        """Return the content of plan.json: the grid, and the run of each cell."""
         experiment = self.experiment
         return {
             "schema_version": SCHEMA_VERSION,
@@ -156,7 +156,7 @@ class _Policy:
 
 @dataclass(frozen=True)
 class _Cluster:
-    """The stored form of cluster options, where the plugins are that they name, and hashes of the files they name."""
+    """Cluster options in their stored form, with the locations of their plugins and the hashes of their files."""
 
     options: dict[str, Any]
     strategies: dict[str, str]
@@ -290,7 +290,7 @@ class _Resolver:
 
 
 def _check_claims(policy: _Policy, trace: TraceSummary, kubernetes: str, where: str) -> None:
-    """InputError where pods cannot claim their GPUs."""
+    """Raise InputError if pods cannot claim their GPUs."""
     for profile in policy.canonical["profiles"]:
         filters = profile["plugins"]["filter"]["enabled"]
         if all(plugin["name"] != "DynamicResources" for plugin in filters):
@@ -309,5 +309,5 @@ def _check_claims(policy: _Policy, trace: TraceSummary, kubernetes: str, where: 
 
 
 def describe_run(axes: Mapping[str, str]) -> str:
-    """``policy=best-fit seed=3``"""
+    """Label a run by its axis values: ``policy=best-fit seed=3``."""
     return " ".join(f"{axis}={value}" for axis, value in axes.items())

@@ -37,7 +37,7 @@ from ksched.units import SECOND
 
 GANG_PLUGIN = "ksched_plugins.groups.coscheduling:Coscheduling"
 ONE_PER_NODE_PLUGIN = "ksched_plugins.groups.one_pod_per_node:OnePodPerNode"
-"""Keeps gangs whole for policies that say nothing of them."""
+"""The plugin that is added to a policy without gang scheduling of its own."""
 _SHORT_FORM = ("score", "filter", "place", "disable")
 _OTHER_POINTS = {"multiPoint", *POINTS, *POINTS.values()} - set(_SHORT_FORM)
 _KUBE_SCHEDULER_FLAGS = {"--config": "{config}", "--secure-port": "0"}
@@ -129,7 +129,7 @@ def scheduler_source(
         base = path.resolve().parent
         data = _profile_file(path, where)
         if not fragment.args and fragment.command is None:  # an external scheduler has plugins of its own
-            # Says the line of a mistake, which the mapping below cannot.
+            # Validate here, while errors can still name a line of the file.
             load_configuration(path, base=base, kubernetes=kubernetes)
         where = str(path)
     else:
@@ -246,7 +246,7 @@ def _with_args(profile: dict[str, Any], args: dict[str, dict[str, Any]]) -> dict
 def canonical_policy(loaded: SchedulerConfiguration) -> dict[str, Any]:
     """Return the effective configuration with plugin names instead of file references.
 
-    Files that plugins are given are called by their content.
+    Files in plugin arguments are replaced by the hashes of their content.
     """
     effective, hashes = loaded.effective(), loaded.file_hashes()
     for profile, entry in zip(loaded.profiles, effective["profiles"], strict=True):

@@ -29,7 +29,7 @@ def show_import_notes(plan: Plan) -> None:
 
 
 class ConsoleWatcher(Watcher):
-    """Shows runs done, pods replayed a second and the time left; a context manager."""
+    """A context manager that shows finished runs, pods per second and the time left."""
 
     def __init__(self, total: int, console: Console | None = None) -> None:
         # A live bar in a notebook would need ipywidgets.
@@ -65,12 +65,12 @@ class ConsoleWatcher(Watcher):
         self._bar.stop()
 
     def running(self, run_id: str, done: int, total: int) -> None:
-        """A run has handled ``done`` of its ``total`` arrivals."""
+        """Record that a run has handled ``done`` of its ``total`` arrivals."""
         self._fractions[run_id] = (done, total)
         self.tick()
 
     def finished(self, outcome: RunOutcome) -> None:
-        """A run has ended."""
+        """Record the end of a run."""
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1
         self._computed += outcome.status != "kept"
@@ -84,11 +84,11 @@ class ConsoleWatcher(Watcher):
         self.tick()
 
     def waiting(self, reason: str) -> None:
-        """Nothing is being computed here, and why."""
+        """Show why no run is being computed here."""
         self._show(reason)
 
     def tick(self) -> None:
-        """Bring the display up to date."""
+        """Refresh the display."""
         now = time.monotonic()
         pods = self._pods_finished + sum(done for done, _ in self._fractions.values())
         self._history.append((now, pods))
@@ -101,7 +101,7 @@ class ConsoleWatcher(Watcher):
         (then, before), (_, pods) = self._history[0], self._history[-1]
         if now > then and pods > before:
             parts.append(f"{(pods - before) / (now - then):,.0f} pods/s")
-        # How long a run goes on after its last arrival is not known: its pods may wait and run for any time.
+        # The time after a run's last arrival cannot be estimated, because its pods may wait and run for any length.
         ending = sum(done >= total for done, total in self._fractions.values())
         computed = self._computed + sum(done / max(total, 1) for done, total in self._fractions.values())
         if ending and ending == self.total - self._finished:

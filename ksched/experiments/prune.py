@@ -16,7 +16,7 @@ from ksched.experiments.store import Claimed, ResultStore, update_dataset, writi
 Kind = Literal["stale", "failed", "partial"]
 KINDS: tuple[Kind, ...] = ("stale", "failed", "partial")
 _OLD_S = 60.0
-"""A leftover younger than this may be in use."""
+"""A temporary file younger than this may still be in use."""
 
 
 def known_kinds(names: Iterable[str]) -> tuple[Kind, ...]:
@@ -29,7 +29,7 @@ def known_kinds(names: Iterable[str]) -> tuple[Kind, ...]:
 
 @dataclass(frozen=True)
 class Prunable:
-    """Something that can go: of a run ``run_id`` ("stale", "failed"), or a leftover of a process that died."""
+    """A removable path: a stale or failed run with its ``run_id``, or a temporary file of a process that died."""
 
     kind: Kind
     path: Path
@@ -40,7 +40,7 @@ class Prunable:
 def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[Prunable]:
     """List what :func:`prune` would remove.
 
-    Raises InputError when the plan does not know the whole grid: then it cannot tell which finished runs are needed.
+    Raises InputError if the plan does not cover the whole grid, since it is then unknown which runs are needed.
     """
     plan = store.plan()
     if not plan:
@@ -65,7 +65,7 @@ def find_prunable(store: ResultStore, kinds: tuple[Kind, ...] = KINDS) -> list[P
 
 
 def prune(store: ResultStore, found: list[Prunable]) -> list[Prunable]:
-    """Remove what was found; a run that another process is computing stays. Returns what was removed."""
+    """Remove these paths, except runs that another process is computing, and return the removed ones."""
     removed = []
     for item in found:
         with suppress(Claimed), store.claim(item.run_id) if item.run_id else nullcontext():
@@ -80,7 +80,7 @@ def prune(store: ResultStore, found: list[Prunable]) -> list[Prunable]:
 def _remove(store: ResultStore, path: Path) -> None:
     with writing(store.root):
         if path.is_dir():
-            # Renamed first: if removal is interrupted, no half of a run is left under its name.
+            # Rename first, so that an interruption leaves no partial run under its name.
             doomed = store.partial_path(path.name)
             path.rename(doomed)
             shutil.rmtree(doomed)

@@ -1,4 +1,4 @@
-"""Runs of a plan over an executor: what is finished is kept, what fails is recorded, what is lost is tried again."""
+"""Execute a plan: keep finished runs, record failures, and retry runs whose worker died."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LOSSES_ALLOWED = 1
 
 
 class Interrupted(KeyboardInterrupt):
-    """Ctrl-C during a sweep; the message says what is finished and how to go on."""
+    """Ctrl-C during a sweep. The message says what is finished and how to resume."""
 
 
 class Watcher:
@@ -43,7 +43,7 @@ class SweepResult:
         return f"{len(self.done)} runs done, {len(self.kept)} kept, {len(self.failed)} failed"
 
     def add(self, outcome: RunOutcome) -> None:
-        """File one outcome."""
+        """Record one outcome."""
         if outcome.status == "failed":
             self.failed[outcome.run_id] = outcome.message
         else:
@@ -59,11 +59,11 @@ def run_all(
     *,
     is_open: bool = False,
 ) -> SweepResult:
-    """Do every run that is not finished; finished ones are kept, failed ones tried again.
+    """Execute every unfinished run, including those that failed before.
 
-    ``simulate`` must be importable by name from another process. Every executor gives the same bytes. One that
-    ``is_open`` stays so: its processes take seconds to start, and can do further runs. Raises InputError when results
-    cannot be written, Interrupted on Ctrl-C.
+    ``simulate`` must be importable by name from another process. Every executor gives the same bytes. An executor that
+    ``is_open`` is left open for further runs, since its processes take seconds to start. Raises InputError if results
+    cannot be written, and Interrupted on Ctrl-C.
     """
     result, watcher = SweepResult(), watcher or Watcher()
     try:
@@ -82,7 +82,7 @@ def run_all(
 def _outcomes(
     specs: Sequence[RunSpec], store: ResultStore, simulate: Simulate, executor: Executor, watcher: Watcher
 ) -> Iterator[RunOutcome]:
-    """Yield each run's final outcome. Until then it waits, the executor has it, or another process has."""
+    """Yield each run's final outcome. Until then, a run is queued, in the executor, or claimed by another process."""
     waiting, losses = WaitingRuns(), Counter[str]()
     running: dict[str, RunSpec] = {}
     elsewhere: deque[RunSpec] = deque()
@@ -94,12 +94,12 @@ def _outcomes(
             waiting.add(spec)
     while waiting or running or elsewhere:
         if not waiting and not running:
-            # When the other process commits its runs they are kept, when it dies they are ours.
+            # Runs claimed by another process are kept if it commits them, and executed here if it dies.
             watcher.waiting(f"waiting for {len(elsewhere)} runs of another process")
             time.sleep(_POLL_S)
             while elsewhere:
                 waiting.add(elsewhere.popleft())
-        # Workers whose group has runs left come first, before others choose from it.
+        # Serve workers whose group still has runs first, so that other workers do not take those runs.
         for group in sorted(executor.room() if waiting else (), key=waiting.has, reverse=True)[: len(waiting)]:
             spec = waiting.take(group)
             running[spec.run_id] = spec
@@ -121,10 +121,10 @@ def _outcomes(
 
 
 class WaitingRuns:
-    """Runs that wait to be handed out, by group; groups in the order they came in.
+    """The queue of runs, by group, with the groups in order of arrival.
 
-    Runs of one group create the same objects from their trace and seed. A process that did one has them in memory, so
-    it gets the others too. The order changes no result.
+    Runs of one group build the same objects from their trace and seed. A process that has executed one has those in
+    memory, so it gets the others too. The order changes no result.
     """
 
     def __init__(self) -> None:
@@ -135,7 +135,7 @@ class WaitingRuns:
         return sum(map(len, self._groups.values()))
 
     def has(self, group: str) -> bool:
-        """Whether a run of this group waits."""
+        """Return whether a run of this group is queued."""
         return group in self._groups
 
     def add(self, spec: RunSpec) -> None:
@@ -143,10 +143,9 @@ class WaitingRuns:
         self._groups.setdefault(spec.group, deque()).append(spec)
 
     def take(self, after: str) -> RunSpec:
-        """The next run for a worker that did one of group ``after``; IndexError when none waits.
+        """Take the next run for a worker whose last run was of group ``after``. Raises IndexError if none is queued.
 
-        One of the same group; else the first of a group that no worker has begun; else of the group with most runs
-        waiting, so that no worker is idle while another has a whole group before it.
+        It prefers the same group, then a group that no worker has started, then the group with the most queued runs.
         """
         group = after if self.has(after) else self._another()
         self._begun.add(group)

@@ -1,7 +1,7 @@
-"""Writing a result directory (its layout: ksched.result_directory.layout): a run is committed by one atomic rename.
+"""Write a result directory, in the layout of ksched.result_directory.layout.
 
-Several processes, of one invocation or of many, may work on a directory at once: a run is written under a temporary
-name by the process that holds its lock, and appears under its own name complete or not at all.
+Several processes may work on one directory at once. The process that holds a run's lock writes the run under a
+temporary name and commits it by one atomic rename.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from ksched.runs.recording.columns import TableFile, write_table
 
 try:
     import fcntl
-except ImportError:  # Windows: no claims, the atomic rename alone keeps results whole
+except ImportError:  # Windows has no flock; the atomic rename alone keeps results complete
     fcntl = None  # type: ignore[assignment]
 
 
 INPUTS = "inputs"
 ORIGIN = "origin.json"
-"""Where an experiment's own files were, because policies and traces in its text are paths relative to them."""
+"""Records the experiment's folder, to which the paths of its policies and traces are relative."""
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _PART = "part-0.parquet"
 
@@ -93,7 +93,7 @@ class ResultStore(ResultDirectory):
 
     @contextmanager
     def claim(self, run_id: str) -> Iterator[None]:
-        """Hold the run's lock; raises Claimed when another live process has it. Leftovers of dead ones are removed."""
+        """Hold the run's lock and remove leftovers of dead processes. Raises Claimed if a live process holds it."""
         with writing(self.root):
             handle = os.open(self.lock_file(run_id), os.O_CREAT | os.O_RDWR, 0o666)
         try:
@@ -107,7 +107,7 @@ class ResultStore(ResultDirectory):
     def commit(self, run_id: str, facts: Mapping[str, Any], tables: Mapping[str, pa.Table | TableFile]) -> None:
         """Write a finished run; ``facts`` is run.json without the sizes and hashes, which are added here.
 
-        Tables that are files lie in the run's :meth:`new_folder` already.
+        Tables that are given as files must already be in the run's :meth:`new_folder`.
         """
         folder = self.partial_path(run_id)
         if not folder.is_dir():
@@ -132,14 +132,14 @@ class ResultStore(ResultDirectory):
             self._publish(folder, self.failed_folder(run_id))
 
     def relabel(self, run_id: str, axes: Mapping[str, str]) -> None:
-        """Give a kept run the axis values it has in today's experiment file, where names may have changed."""
+        """Update a finished run's axis values, which the experiment file may have renamed."""
         path = self.run_folder(run_id) / "run.json"
         facts = read_json(path)
         if facts.get("axes") != dict(axes):
             self.write(path, pretty_json({**facts, "axes": dict(axes)}))
 
     def write_origin(self, experiment: Path, data: Path | None) -> None:
-        """Note where the experiment file and the outside traces are."""
+        """Record the locations of the experiment file and of the data folder."""
         places = {"experiment": str(experiment.resolve()), "data": None if data is None else str(data.resolve())}
         self.write(self.root / ORIGIN, pretty_json(places))
 
@@ -151,11 +151,11 @@ class ResultStore(ResultDirectory):
             os.replace(temporary, path)
 
     def partial_path(self, name: str) -> Path:
-        """A place to write something before it gets its name; no other process has the same."""
+        """Return a temporary path that is unique to this process."""
         return self.partial / f"{name}.{socket.gethostname()}.{os.getpid()}.{threading.get_ident()}"
 
     def new_folder(self, run_id: str) -> Path:
-        """An empty folder for a run under way; :meth:`commit` gives it the run's name."""
+        """Create an empty folder for a run in progress; :meth:`commit` renames it."""
         folder = self.partial_path(run_id)
         with writing(self.root):
             shutil.rmtree(folder, ignore_errors=True)
@@ -163,19 +163,19 @@ class ResultStore(ResultDirectory):
         return folder
 
     def _publish(self, folder: Path, target: Path) -> None:
-        if target.exists():  # an earlier failure, or a run that was not whole
+        if target.exists():  # left by an earlier failure or an incomplete run
             shutil.rmtree(target)
         os.rename(folder, target)
 
 
 def pretty_json(value: Mapping[str, Any]) -> bytes:
-    """JSON for people and for byte comparison: indented, UTF-8, one newline at the end."""
+    """Format JSON reproducibly: indented, in UTF-8, with one final newline."""
     return (json.dumps(value, indent=1, ensure_ascii=False, allow_nan=False) + "\n").encode()
 
 
 @contextmanager
 def writing(root: Path, temporary: Path | None = None) -> Iterator[None]:
-    """Turn "permission denied" and "no space left" into one message, and leave nothing half-written."""
+    """Convert an OSError to an InputError, and remove the temporary file or folder."""
     try:
         yield
     except OSError as error:
@@ -241,7 +241,7 @@ def update_dataset(store: ResultStore) -> None:
     with writing(store.root):
         for name in TABLES:
             _update_parts(store, name, finished)
-        store.tables.mkdir(exist_ok=True)  # with no run finished there is none yet
+        store.tables.mkdir(exist_ok=True)  # it does not exist before the first run has finished
         temporary = store.partial_path("runs.parquet")
         taken = result_columns(store.run_folder(min(finished))) if finished else set()
         write_table(temporary, _runs_table(axis_columns(plan.get("axes", ()), taken), runs, states))
@@ -250,7 +250,7 @@ def update_dataset(store: ResultStore) -> None:
 
 def _update_parts(store: ResultStore, table: str, finished: set[str]) -> None:
     folder = store.tables / table
-    # A simulation need not fill every table, and a folder without a part is no data set.
+    # A run may lack some tables, and readers reject a data set folder without parts.
     files = {f"{RUN}={_name(run_id)}": store.run_folder(run_id) / f"{table}.parquet" for run_id in finished}
     wanted = {name: file for name, file in files.items() if file.exists()}
     if not wanted and not folder.exists():

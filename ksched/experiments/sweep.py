@@ -1,4 +1,4 @@
-"""An experiment from its file to its results, in one call."""
+"""Run an experiment, from its file to its results."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import Results
 
 FIRST = 10
-"""Seeds of the first batch: a rule that may stop earlier stops on luck (see ksched.report.statistics.power)."""
+"""The size of the first batch of seeds. Fewer would stop by chance too often (ksched.report.statistics.power)."""
 STEP = 5
 """Seeds of every further batch."""
 
@@ -50,7 +50,7 @@ class Sweep:
 
     @property
     def results(self) -> Results:
-        """All that is finished in the result directory, opened for reading."""
+        """The finished runs of the result directory, opened for reading."""
         return ksched.open_results(self.directory)
 
     def table(self, name: str, columns: Sequence[str] | None = None, **where: str) -> pd.DataFrame:
@@ -177,7 +177,7 @@ def run_plans(
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
     total = sum(len(plan.selected) for plan in plans.values())
     jobs = jobs or default_jobs()
-    # A time limit means that the policy is not trusted, so even a single worker is a process that may crash.
+    # A time limit marks the policy as untrusted, so even a single worker gets a process of its own.
     executor = make_executor(PROCESSES, jobs) if time_limit_s is None else Processes(jobs)
     with executor as workers, _watcher(total, progress) as watcher:
         return [run_on(workers, plan, root, watcher, cache, time_limit_s) for root, plan in plans.items()]
@@ -238,24 +238,23 @@ def _make_folder(events: Path) -> None:
 
 
 def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[Path, Sequence[str]], bool]) -> Sweep:
-    """Run the seeds that ``plan`` selects, in the order of the file, until ``enough`` or until a batch has failures.
+    """Run the selected seeds in batches, in file order, until ``enough`` returns True or a batch has failures.
 
-    ``run`` runs a plan (run_plan with its options). ``enough`` is asked after every batch with the result directory and
-    the seeds so far, and must look at nothing else: then the same experiment stops at the same seed however often it
-    was interrupted.
+    ``run`` executes a plan. ``enough`` is called after each batch with the result directory and the seeds so far. It
+    must depend on nothing else, so that an experiment stops at the same seed however often it is interrupted.
     """
     known = plan.experiment.axis_values[SEED]
     wanted = {spec.axes[SEED] for spec in plan.selected if SEED in spec.axes}
     seeds = [seed for seed in known if seed in wanted or not wanted]
     done: list[str] = []
-    count = FIRST if wanted else len(seeds)  # the windows of one replay are all there at once
+    count = FIRST if wanted else len(seeds)  # one replay gives all its windows at once
     while True:
-        # A run to which the seed makes no difference belongs to every batch.
+        # A run that does not depend on the seed belongs to every batch.
         chosen = tuple(s for s in plan.selected if SEED not in s.axes or s.axes[SEED] in seeds[:count])
         sweep = run(replace(plan, selected=chosen))
         done += sweep.result.done
         if sweep.result.failed or enough(sweep.directory, seeds[:count]) or count >= len(seeds):
-            earlier = set(done)  # the last batch has kept the runs of the others
+            earlier = set(done)  # the last batch includes the runs of the earlier ones
             kept = [run_id for run_id in sweep.result.kept if run_id not in earlier]
             return replace(sweep, result=SweepResult(done, kept, sweep.result.failed))
         count += STEP

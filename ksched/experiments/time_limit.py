@@ -35,7 +35,7 @@ def parse_time_limit(limit: str | float, where: str | None = None) -> float:
 
 
 def too_slow(seconds: float) -> str:
-    """Word the error of a candidate that ran out of time."""
+    """Build the error message for a candidate that exceeded its time limit."""
     return f"the candidate exceeded the time limit of {seconds:g} s"
 
 
@@ -68,7 +68,7 @@ def limited(simulate: Simulate, seconds: float | None) -> Simulate:
 
 
 class _Expired(BaseException):
-    """It passes through plugins, so it is no ``Exception``."""
+    """Signals the time limit. It is not an ``Exception``, so that plugins do not catch it."""
 
 
 def _expire(message: str) -> NoReturn:

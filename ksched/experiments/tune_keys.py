@@ -58,7 +58,7 @@ class SearchedArgument(Options):
 
     @property
     def first(self) -> Value:
-        """The value to begin with."""
+        """The initial value."""
         if self.start is not None:
             return self.start
         if self.choices:
@@ -68,7 +68,7 @@ class SearchedArgument(Options):
 
     @property
     def is_whole(self) -> bool:
-        """Whether the range is one of whole numbers."""
+        """Whether the range has only integers."""
         return all(isinstance(one, int) for one in (self.low, self.high, self.step) if one is not None)
 
 

@@ -24,21 +24,21 @@ except ImportError:  # Windows
 
 
 OnProgress = Callable[[str, int, int], None]
-"""Told (run id, arrivals handled, arrivals in all)."""
+"""Called with the run id, the arrivals handled and the total number of arrivals."""
 
 
 @dataclass(frozen=True)
 class Task:
-    """One run to be done somewhere, and where its result goes. Small and picklable."""
+    """A run and the store for its result. Small and picklable."""
 
     spec: RunSpec
     store: ResultStore
     simulate: Simulate
 
     def __call__(self, on_progress: OnProgress) -> RunOutcome:
-        """Do the run here, unless it is done.
+        """Execute the run unless it is finished.
 
-        A simulation that fails is recorded; a result that cannot be written raises.
+        A failed simulation is recorded. An error in writing the result is raised.
         """
         spec, store = self.spec, self.store
         try:
@@ -89,7 +89,7 @@ def _simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:
 
 
 def record_failure(spec: RunSpec, store: ResultStore, message: str, details: str) -> None:
-    """Leave a record of a run that failed, with its traceback or another text that says why."""
+    """Record a failed run, with its traceback or another explanation."""
     store.commit_failure(spec.run_id, {**_facts(spec), "status": "failed", "error": message}, details)
 
 

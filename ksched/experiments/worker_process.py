@@ -1,6 +1,6 @@
-"""Processes that simulate: started without the user's script, and kept small.
+"""Worker processes, which start without the user's script and keep their memory small.
 
-Small means without pandas, and with unused memory given back to the system.
+They do not import pandas, and return unused memory to the system.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ _starting = threading.Lock()
 
 class _Process(SpawnProcess):
     def start(self) -> None:
-        """Start it as multiprocessing does, but without importing the script that the user runs.
+        """Start the process as multiprocessing does, but without importing the user's script.
 
-        That import serves functions defined in the script. Ours are not, and a script whose experiment does not stand
-        below ``if __name__ == "__main__":`` would start it again in every process.
+        Tasks use no function of that script. Importing one without ``if __name__ == "__main__":`` would start its
+        experiment again in every process.
         """
         with _starting:
             script = sys.modules["__main__"]
@@ -38,17 +38,17 @@ class _Context(SpawnContext):
 
 
 SPAWN = _Context()
-"""The multiprocessing context of all processes that ksched starts: alike on Linux, macOS and Windows."""
+"""The multiprocessing context of all worker processes; it is the same on Linux, macOS and Windows."""
 
 
 def begin_worker() -> None:
     """Prepare a process that was started for runs."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the process that started it
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C
     start_small()
 
 
 def start_small() -> None:
-    """Keep this process small. To be called before its first Arrow array, and in no process of a user's own."""
+    """Limit this process's memory use. Call it before the first Arrow array, and never in a user's process."""
     # Arrow's own pools would keep the memory that Arrow freed.
     pa.set_memory_pool(pa.system_memory_pool())
     _keep_pandas_out()
@@ -60,10 +60,10 @@ def release_memory() -> None:
 
 
 def _keep_pandas_out() -> None:
-    """Let pyarrow find no pandas when it looks for it, which it does once, at the first conversion.
+    """Hide pandas from pyarrow, which looks for it once, at its first conversion.
 
-    It imports pandas to recognise its arrays, and a run makes none. ``to_pandas`` and ``import pandas`` work
-    all the same.
+    pyarrow imports pandas only to recognise its arrays, and a run creates none. ``to_pandas`` and ``import pandas``
+    still work.
     """
     if "pandas" in sys.modules:
         return

@@ -141,7 +141,7 @@ class Workloads:
         return source if draw is None else replicates.generated_source(self._generator(source), draw)
 
     def _trace_at(self, path: str) -> str:
-        """Resolve a path against the experiment's folder; a word that is no folder there is the name of a trace."""
+        """Resolve a path against the experiment's folder. If no such folder exists, treat it as a trace name."""
         folder = (self._folder / path).resolve()
         return path if not folder.exists() and Path(path).name == path else str(folder)
 
@@ -171,7 +171,7 @@ class Workloads:
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
         elif not options.separate:
-            # One run answers all windows, and it is the run that the experiment makes without them.
+            # All windows share one run, which is the same as the run without windows.
             return replace(whole, seed=DEFAULT_SEED, replicate=_windows_of_replay(trace, options, whole.replay))
         else:
             windows = replicates.choose_windows(trace, options)

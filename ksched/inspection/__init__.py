@@ -1,1 +1,1 @@
-"""Questions to finished runs: rebuilt to any moment, stepped, explained, compared decision by decision."""
+"""Inspect finished runs: re-simulate them to any point, step through them, explain and compare their decisions."""

@@ -1,8 +1,8 @@
-"""Two recorded runs of one workload held against each other: which decisions differ, why, and what came of it.
+"""Compare two stored runs of one workload: the decisions that differ, their reasons, and the effects on pods.
 
-Pods are paired as in reports: by trace workload, index within it and incarnation, because the names that controllers
-give need not agree. The first decisions that differ are rebuilt in both runs, so that both policies can be asked. Only
-at the very first did both face the same state; later ones differ in what came before, which ``state`` shows.
+Pods are paired as in reports, by trace workload, index and incarnation, because generated names may differ. The first
+differing decisions are re-simulated in both runs to get each policy's evaluation. Only the very first has the same
+cluster state on both sides; ``state`` shows the difference for later ones.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Judgement:
 
 @dataclass(frozen=True)
 class Row:
-    """One node as both policies saw it."""
+    """Both policies' evaluations of one node."""
 
     node: str
     policy: Judgement

@@ -61,7 +61,7 @@ from ksched.result_directory.layout import ResultDirectory, read_json
 FILE = "divergence.json"
 VERSION = 1
 MOST = 50
-"""Departures that are computed; a sweep over hundreds of weights is not looked at one by one."""
+"""The most divergences that are computed, since a sweep may have hundreds of policies."""
 MOST_PODS, MOST_ATTEMPTS = 2_000, 200_000
 """Limits on the part of a run without decisions that is simulated again."""
 
@@ -84,7 +84,7 @@ class Divergence:
 
 @dataclass(frozen=True)
 class Pair:
-    """A run, the baseline's run it is compared with, and which of the grid's questions they answer."""
+    """A run, the baseline run that it is compared with, and their axis values."""
 
     run: RecordedRun
     baseline: RecordedRun
@@ -155,7 +155,7 @@ def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
         by_baseline.setdefault(pair.baseline.run_id, []).append(pair)
     groups = list(by_baseline.values())
     if jobs > 1 and len(groups) > 1:
-        # Not only faster: what the simulations take is never added to what this process has.
+        # A separate process also keeps the simulations' memory out of this one.
         with ProcessPoolExecutor(min(jobs, len(groups)), SPAWN, begin_worker) as pool:
             found = list(pool.map(_entries_of_group, groups))
     else:
@@ -190,7 +190,7 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
             # A recovered table ends early, which is no difference.
             if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
                 departures.append((number, run, recalled, mine))
-    # The baseline is simulated once: departures from it are visited in the order they happen.
+    # The baseline is simulated once, so divergences from it are visited in order of time.
     with closing(RunExplainer(baseline_run, theirs)) as explainer:
         for number, run, recalled, mine in sorted(departures, key=itemgetter(0)):
             found[run] = _divergence(recalled, explainer, (mine, theirs), number)

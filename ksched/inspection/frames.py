@@ -1,4 +1,4 @@
-"""The state of a run as DataFrames: nodes with what is free on them, and pods that wait."""
+"""The state of a run as DataFrames: nodes with their free resources, and pending pods."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""The life of one pod in a recorded run: what each component did with it, and when.
+"""The timeline of one pod in a stored run: what each component did with it, and when.
 
-The run is simulated again up to the pod's end with observers at the api-server, the scheduling queue, the scheduler and
-the kubelets. They only listen; every decision is checked against the recorded one. If the run is not reproduced, the
-timeline comes from the stored tables.
+The run is re-simulated up to the pod's end, with passive observers at the api-server, the scheduling queue, the
+scheduler and the kubelets. Every decision is checked against the stored one. If the run is not reproduced, the timeline
+comes from the stored tables.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ if TYPE_CHECKING:
 _TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_end_us", "t_deleted_us")
 _NO_ATTEMPTS = "Scheduling attempts are not shown, because the run stored none (decisions: none)."
 _AFTERMATH_US = 1_000_000
-"""After the last recorded change so much time is left for what follows from it, such as a Job's finalizer."""
+"""How long to simulate after the last recorded change, to see its consequences, such as a finalizer's removal."""
 
 
 class Life:
     """The events of ``pod`` in the run named ``run``; printing it shows the timeline.
 
-    ``table`` is a DataFrame with a row per happening: ``t_us`` (virtual time in us), ``component`` (api-server, queue,
+    ``table`` is a DataFrame with a row per event: ``t_us`` (virtual time in us), ``component`` (api-server, queue,
     scheduler, kubelet or outcome) and ``event``. ``notes`` say if it comes from the stored tables.
     """
 
@@ -168,7 +168,7 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
 
 
 class _Observer:
-    """Writes down what happens to the pods called ``key``."""
+    """Records the events of the pods named ``key``."""
 
     def __init__(self, simulation: Simulation, key: str) -> None:
         self.rows: list[tuple[int, str, str]] = []
@@ -221,7 +221,7 @@ class _Observer:
             self._note("job policy", describe_decision(*event[:5]))
 
     def _observe_queue(self, queue: SchedulingQueue) -> None:
-        """Look after every call that can move the pod where it is now."""
+        """Record the pod's sub-queue after every call that can move it."""
         for name in ("add", "requeue", "update", "activate", "move", "flush"):
             setattr(queue, name, self._looking_after(name, getattr(queue, name)))
 
@@ -293,7 +293,7 @@ class _Observer:
             self._note("kubelet", f"{reason}: {message}")
 
     def _started_up(self, pod: Pod, times: StartUp) -> None:
-        """Note what the start took time for, if anything."""
+        """Record the steps of the pod's start that took time."""
         names = ("sandbox", "images", "containers")
         parts = [(name, end - begin) for name, (begin, end) in zip(names, pairwise(times), strict=True) if end > begin]
         if pod.key == self._key and parts:

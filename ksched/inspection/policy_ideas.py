@@ -27,14 +27,16 @@ from ksched.runs.run_spec import RunSpec
 
 VERSION = 1
 MOST = 200
-"""Policies that are described: a sweep over weights may have thousands."""
+"""The most policies to describe, since a sweep may have thousands."""
 MOST_NAMED = 4
-"""Plugins of one policy that are named."""
+"""The most plugins to name for one policy."""
 
 
 def write_policy_ideas(results: Path | ResultDirectory, specs: Iterable[RunSpec] = ()) -> None:
-    """Make ``policies.json`` anew unless it is of the runs that are finished now. ``specs``: the runs just made, which
-    know where plugins are that are not installed; without them these are only named."""
+    """Write ``policies.json``, unless it already covers the finished runs.
+
+    ``specs`` locate plugins that are not installed. Without them, such plugins are named but not described.
+    """
     directory = results if isinstance(results, ResultDirectory) else ResultDirectory(results)
     first: dict[str, str] = {}
     for cell in cells_of(directory, planned_only=True):
@@ -103,7 +105,7 @@ def _arguments(facts: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _differing(arguments: Mapping[str, Mapping[str, str]]) -> dict[str, list[str]]:
-    """Run -> those of its arguments that other runs have with another value, as texts."""
+    """Map each run to those of its arguments whose values differ from another run's, as text."""
     values: dict[str, set[str]] = {}
     for leaves in arguments.values():
         for name, value in leaves.items():
@@ -142,7 +144,7 @@ def _line(profile: Mapping[str, Any], extras: list[str], facts: Mapping[str, Any
     scores = {entry["name"]: entry.get("weight", 1) for entry in profile.get("score", {}).get("enabled", ())}
     usual = {entry["name"]: entry["weight"] for entry in _default(kubernetes_of(facts) or "")["score"]["enabled"]}
     placing = _names({"place": profile.get("place", {})})
-    if placing:  # scores have no part in where its pods go
+    if placing:  # the policy chooses nodes itself, without scores
         description = [] if extras else [_with_idea(placing[0], classes)]
     elif scores == usual:
         description = ["kube-scheduler's default scores."]
@@ -164,7 +166,7 @@ def _with_idea(name: str, classes: Mapping[str, type]) -> str:
     if cls is None:
         try:
             cls = find(name).cls
-        except InputError:  # a file of the user's, which may be gone
+        except InputError:  # the user's file may no longer exist
             return f"{name}."
     idea = about(cls).idea.partition(". ")[0].rstrip(".")
     if not idea:

@@ -42,7 +42,7 @@ NOT_REPRODUCED = (
 
 
 class RecordedChoice(NamedTuple):
-    """The columns of the table ``decisions`` that say what was chosen, for whom and when."""
+    """The columns of the table ``decisions`` that identify a decision: its time, pod and result."""
 
     t_us: int
     pod: str
@@ -205,7 +205,7 @@ class RecordedChoices:
         return InputError(f"decision {number} differs from the recording: {difference}", hint=NOT_REPRODUCED)
 
     def check_end(self, made: int) -> None:
-        """InputError if more decisions were recorded than were ``made``."""
+        """Raise InputError if more decisions were recorded than were ``made``."""
         if made < self.total:
             raise InputError(f"the run ends after {made} decisions, but {self.total} were recorded", where=self._where)
 

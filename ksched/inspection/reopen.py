@@ -48,7 +48,7 @@ class RecordedRun:
 
     @property
     def label(self) -> str:
-        """The run in messages: ``policy=best-fit seed=42``"""
+        """The run's name in messages: ``policy=best-fit seed=42``."""
         return describe_run(self.axes) or self.run_id
 
     @cached_property
@@ -69,9 +69,9 @@ def find_run(
 ) -> RecordedRun:
     """Find the finished run that the arguments select.
 
-    ``results`` is a result directory or the folder of one run in it; ``run`` is a run id or the beginning of one;
-    ``only`` (``axis=value``) and ``axes`` select by axis values. Where several seeds are left it is the first one;
-    InputError where another axis is left open, or nothing is left.
+    ``results`` is a result directory or the folder of one run. ``run`` is a run id or a prefix of one. ``only``
+    (``axis=value``) and ``axes`` select by axis values. Of several matching seeds, the first is taken. Raises
+    InputError if no run matches, or if the matches differ in another axis.
     """
     directory, named = open_directory(Path(results))
     run = named if run is None else run
@@ -192,7 +192,9 @@ def find_pod(run: RecordedRun, name: str) -> tuple[str, tuple[str, ...]]:
     if run.rows("pods", equals("pod", key), ["pod"]):
         return key, ()
     with open_table(run.folder, "pods") as file:
-        column = "job" if "job" in file.schema_arrow.names else "workload"  # the first releases recorded no job
+        column = (
+            "job" if "job" in file.schema_arrow.names else "workload"
+        )  # results of early releases have no job column
     job = _find_job(run, name, column)
     pods = run.rows("pods", equals(column, job), ["pod", column, "t_scheduled_us"])
     chosen = max(reversed(pods), key=lambda pod: inf if pod["t_scheduled_us"] is None else pod["t_scheduled_us"])["pod"]

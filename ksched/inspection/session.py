@@ -1,8 +1,8 @@
-"""A run simulated again up to any decision: to step through it, to ask why, to try another policy there.
+"""Re-simulate a run up to any decision, to step through it, explain it or try another policy.
 
-A run is a function of its inputs. Any moment of it is therefore rebuilt exactly by simulating it again up to there;
-what was recorded is checked on the way, choice by choice. Questions are put to a twin of the scheduler's framework
-(ksched.framework.explain.twin), so that asking changes nothing of what comes after.
+A run is a function of its inputs, so re-simulation rebuilds any moment exactly; each decision is checked against the
+stored one. Queries use a copy of the scheduler's framework (ksched.framework.explain.twin), and so do not affect later
+decisions.
 """
 
 from __future__ import annotations
@@ -327,7 +327,7 @@ class RunSession:
             other = twin(framework, profile)
             return other, held.pod, other.new_cycle(held.pod, now=moment.now, attempt=moment.attempt)
 
-        # Two twins, because a plugin with state may answer the second question differently.
+        # Two copies, because a stateful plugin may answer a second query differently.
         decider, pod, cycle = new_query()
         explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
         explanation.decision.time_ns += self._offset_ns

@@ -47,7 +47,7 @@ def _used_parameters(axes: Mapping[str, Axis]) -> set[str]:
 
 
 class _Fragments(Document):
-    """Fragments with the text of their values, which a key needs that reads ``8`` or ``1.10`` as a string."""
+    """Fragments that keep the source text of their values, for keys that read ``8`` or ``1.10`` as a string."""
 
     def __init__(self, fragments: Mapping[str, Any], file: Path, cell: Cell | None) -> None:
         super().__init__(dict(fragments), str(file))
@@ -138,7 +138,7 @@ def _experiment_files(root: Path, original: Path, given: Path | str | None) -> l
 
 
 def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
-    """Plan the run's cell as it is today, to find its trace and plugins."""
+    """Plan the run's cell from the current experiment file, to find its trace and plugins."""
     facts = run.facts
     kept = run.directory.root / FILE
     experiment = load_experiment(kept if kept.is_file() else file)

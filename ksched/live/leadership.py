@@ -39,7 +39,7 @@ class Leadership:
         """When the Lease last changed, by this process's clock."""
 
     async def acquire(self) -> None:
-        """Wait until the Lease is ours."""
+        """Wait until this process holds the Lease."""
         while not await self._try():
             await asyncio.sleep(RETRY_S * random.uniform(1, 2.2))
 

@@ -38,7 +38,7 @@ def axis_filter(axes: Mapping[str, Collection[str]], only: Iterable[str]) -> Cal
 
 
 def axis_values(only: Iterable[str], where: str = "--only") -> Iterator[tuple[str, str]]:
-    """(axis, value) of every ``axis=value``. InputError for anything else."""
+    """Split each ``axis=value`` into a pair; raise InputError for any other text."""
     for text in only:
         name, equals, value = text.partition("=")
         if not equals:

@@ -1,4 +1,4 @@
-"""What a kube-apiserver makes when it starts: the namespaces and the priority classes that every cluster has."""
+"""The namespaces and priority classes that kube-apiserver creates at start-up."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _PRIORITY_CLASSES = {
         "Used for system critical pods that must run in the cluster, but can be moved to another node if necessary."
     ),
 }
-"""Their descriptions."""
+"""The descriptions of the system priority classes."""
 
 
 def begin(api: ApiServer) -> None:
-    """Serve every kind that admission asks for, and make the first objects."""
+    """Serve every kind that admission reads, and create the initial objects."""
     from ksched.objects.unsimulated import UNSIMULATED  # most runs do without these models
 
     for kind in UNSIMULATED:

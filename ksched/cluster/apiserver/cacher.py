@@ -1,8 +1,8 @@
 """The api-server's watch cache: one etcd watch per kind, fanned out to any number of clients.
 
-Holds the current objects and a window of recent changes (apiserver pkg/storage/cacher). Watches that fix the kind's
-index field (``spec.nodeName`` of pods) are found by that field's value before and after a change, so a write costs
-as much as there are watchers interested in it, however many kubelets there are.
+It holds the current objects and a window of recent changes (apiserver pkg/storage/cacher). Watches that select one
+value of the kind's index field (``spec.nodeName`` of pods) are looked up by that value. The cost of a write therefore
+depends on the watchers that it concerns, not on the number of kubelets.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ DELETED = "DELETED"
 ERROR = "ERROR"
 
 FIRST_REVISION = 1
-"""That of an empty etcd: a watch from there sees every object from its creation."""
+"""The revision of an empty etcd. A watch from it sees every object's creation."""
 
 # Changes younger than this stay in the window (cacher's eventFreshDuration); the bounds are upstream's too.
 _FRESH = 75 * SECOND
@@ -42,7 +42,7 @@ class WatchEvent:
 
 
 class _Change(WatchEvent):
-    """What one revision did to one object, and the event it is to a watch of everything."""
+    """The change of one object in one revision, and its event for a watch without selectors."""
 
     __slots__ = ("_gone", "new", "old", "revision", "time")
 
@@ -75,13 +75,13 @@ class Watcher:
         self.send = send
         self.notice: Callable[[_Change], object] = send if selection.everything else _selective(selection, send)
         self.index_value: str | None = None
-        # The index field is all it selects by: what the index finds needs no further test.
+        # The watch selects only by the index field, so an indexed lookup needs no further test.
         self.by_index_alone = False
         self.outlasts_gaps = False
 
 
 def _selective(selection: Selection, send: Callable[[WatchEvent], object]) -> Callable[[_Change], object]:
-    """For a watch of some objects: one that begins to match is ADDED, one that ceases to is DELETED."""
+    """Filter a change by the selectors: an object that starts to match is ADDED, and one that stops is DELETED."""
     matches = selection.matches
 
     def notice(change: _Change) -> None:
@@ -108,9 +108,9 @@ class Cacher:
         self.objects: dict[bytes, Any] = {}
         self.on_change: tuple[Callable[[], object], ...] = ()
         self.on_trim: Callable[[], object] | None = None
-        """Called once in a hundred changes, or fewer."""
+        """Called at most once in a hundred changes."""
         self.on_gap: Callable[[], object] | None = None
-        """Called when etcd has compacted changes that have not come here: :meth:`replace` has to follow."""
+        """Called when etcd has compacted changes that this cache has not received; :meth:`replace` must follow."""
         self._kernel = kernel
         self._window: deque[_Change] = deque()
         self._trim_at = _MIN_WINDOW  # the length of the window at which it is trimmed next
@@ -124,13 +124,13 @@ class Cacher:
     # -- reading ----------------------------------------------------------------------------------------------
 
     def list(self, selection: Selection) -> list[Any]:
-        """The objects selected, in order of key."""
+        """Return the selected objects, sorted by key."""
         value = self._index_value(selection)
         objects = self.objects if value is None else self._indexed().get(value, {})
         return [objects[key] for key in sorted(objects) if selection.matches(objects[key])]
 
     def removed(self, obj: Any, revision: int) -> Any:
-        """The answer to a deletion: ``obj`` at the deletion's revision, the same object that watchers get."""
+        """Return the response to a deletion: ``obj`` at the deletion's revision, as watchers receive it."""
         newest = self._window[-1] if self._window else None
         if newest is not None and newest.revision == revision and newest.old is obj:
             gone: Any = newest.gone.object
@@ -138,7 +138,7 @@ class Cacher:
         return obj.at_revision(revision)
 
     def watch(self, selection: Selection, revision: int, send: Callable[[WatchEvent], object]) -> Watcher:
-        """Send every change after ``revision``, those in the window at once. ApiError 410 if it reaches too far."""
+        """Send every change after ``revision``. Raise ApiError 410 if it is older than the window."""
         self._forget_old()
         if revision < self._forgotten:
             raise gone(revision, self._forgotten)
@@ -158,8 +158,10 @@ class Cacher:
         return watcher
 
     def observe(self, selection: Selection, send: Callable[[WatchEvent], object]) -> None:
-        """Send every change there ever was and will be. No client's watch is like that: after a gap it ends, while here
-        follows what the gap has changed."""
+        """Send all past and future changes.
+
+        Unlike a client's watch, this one survives a gap in the history: it then receives the net changes.
+        """
         self.watch(selection, FIRST_REVISION, send).outlasts_gaps = True
 
     def unwatch(self, watcher: Watcher) -> None:
@@ -223,7 +225,7 @@ class Cacher:
             notify()
 
     def _since(self, before: dict[bytes, Any]) -> Iterator[_Change]:
-        """What has changed since there were these objects, each object at most once."""
+        """Compute the changes from an earlier set of objects, at most one per object."""
         revision, now = self.revision, self._kernel.now
         for key in sorted(before.keys() | self.objects.keys()):
             old: Any = before.get(key)
@@ -278,7 +280,7 @@ class Cacher:
             watcher.send(WatchEvent(ERROR, error))
 
     def _indexed(self) -> dict[str, dict[bytes, Any]]:
-        """The objects by the value of the index field."""
+        """Return the objects by the value of the index field."""
         index = self._objects_by_index
         if index is None:
             getter = self._index_of

@@ -1,7 +1,7 @@
 """A component's connection to the api-server: asynchronous calls with callbacks, and informers.
 
-Each call takes the ``request`` delay to get there and the ``response`` delay back, and always answers later, never
-inside the call. As in Kubernetes, a response and the watch event of the same write may arrive in either order.
+Each call takes the ``request`` and the ``response`` delay, and its callback never runs inside the call. As in
+Kubernetes, a response and the watch event of the same write may arrive in either order.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ K = TypeVar("K", bound=KubeObject)
 
 
 class Watch:
-    """An open watch; ``stop()`` closes it and drops what is on its way."""
+    """An open watch; ``stop()`` closes it and drops the events in flight."""
 
     __slots__ = ("_close", "_pipe", "_receive", "open")
 
@@ -75,7 +75,7 @@ class Client:
         self._requests = Channel(
             kernel, Sampler(request, streams, f"client/{user}/request"), priority=DELIVERY, inline=True
         )
-        # The api-server's verbs, as they are reached from here; ``_verbs`` are others during an outage.
+        # The api-server's verbs behind the request delay. An outage replaces ``_verbs``.
         self._reached: ApiServer | Any = api if self._requests.is_instant else _Distant(api, self._requests)
         if api.load is not None:
             self._reached = api.load.counted(self._reached, user)
@@ -148,7 +148,7 @@ class Client:
         grace_seconds: int | None = None,
         propagation: str | None = None,
     ) -> None:
-        """Delete, or begin to. Answers with the object as it now is or last was; 404, or 409 for another uid."""
+        """Delete an object or start its deletion, and return its latest state. 404 NotFound, or 409 for another uid."""
         options = DeleteOptions(uid, grace_seconds, propagation)
         self._verbs.delete(cls, namespace, name, options, self._reply(then))
 
@@ -182,7 +182,7 @@ class Client:
         uid: str | None = None,
         grace_seconds: int | None = None,
     ) -> None:
-        """Delete a pod if its disruption budget lets it go; 429 TooManyRequests otherwise."""
+        """Delete a pod if its disruption budget allows it; otherwise 429 TooManyRequests."""
         options = DeleteOptions(uid, grace_seconds)
         self._verbs.evict(namespace, name, options, self._reply(then))
 

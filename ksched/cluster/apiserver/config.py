@@ -1,4 +1,4 @@
-"""What can be set about the api-server."""
+"""Options of the api-server."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from ksched.sim.kernel import MINUTE
 class ApiServerConfig(Options):
     """Latencies and switches of the api-server.
 
-    ``request`` and ``response``: one way between a client and the api-server, the server's own work included.
-    ``watch``: from the api-server's cache to a watching client. ``compaction_interval``: how often history is given
-    up in etcd (0: never); what is older than the last round but one is gone. ``default_toleration_seconds``: how
-    long pods tolerate a not ready or unreachable node by default (None switches that admission plugin off).
-    ``admission``: ``strict`` admits what kube-apiserver admits by default, so that namespaces and service accounts have
-    to exist, new nodes wait for the node controller, and finalizers for theirs. ``lenient`` does without all that, and
-    takes priorities as bare numbers: a trace has pods and nodes, and nothing around them.
+    ``request`` and ``response``: the one-way latency between a client and the api-server, including the server's own
+    work. ``watch``: the latency from the api-server's cache to a watching client. ``compaction_interval``: how often
+    etcd is compacted (0: never); each round removes the history up to the round before. ``default_toleration_seconds``:
+    how long pods tolerate a not ready or unreachable node by default (None disables that admission plugin).
+    ``admission``: ``strict`` runs kube-apiserver's default plugins, so namespaces and service accounts must exist, new
+    nodes are tainted until the node controller sees them, and protection finalizers are added. ``lenient`` skips these
+    and accepts priorities without a class, because a trace has only pods and nodes.
     """
 
     request: Delay = Constant()

@@ -23,11 +23,11 @@ PROPAGATION_FINALIZERS = {FOREGROUND: "foregroundDeletion", ORPHAN: "orphan"}
 
 
 class DeleteOptions(NamedTuple):
-    """What a client may say with a deletion.
+    """The options of a deletion.
 
-    ``uid`` and ``resource_version`` are preconditions; ``grace_seconds`` overrides the pod's own; ``propagation`` says
-    what becomes of the object's dependents: Background (the garbage collector deletes them afterwards), Foreground
-    (before) or Orphan; None leaves it to the object's finalizers and its kind.
+    ``uid`` and ``resource_version`` are preconditions, and ``grace_seconds`` overrides the pod's grace period.
+    ``propagation`` is Background (dependents are deleted afterwards), Foreground (before) or Orphan; with None, the
+    object's finalizers and its kind decide.
     """
 
     uid: str | None = None
@@ -37,7 +37,7 @@ class DeleteOptions(NamedTuple):
 
 
 def check_delete_preconditions(kind: Kind[Any], current: Any, options: DeleteOptions) -> None:
-    """409 when the object is not the one that was to be deleted."""
+    """Raise ApiError 409 if the object does not meet the preconditions."""
     meta = current.metadata
     if options.uid is not None and options.uid != meta.uid:
         why = f"the UID in the precondition ({options.uid}) does not match the UID in record ({meta.uid}). "
@@ -52,13 +52,13 @@ def check_delete_preconditions(kind: Kind[Any], current: Any, options: DeleteOpt
 
 
 class Remove(NamedTuple):
-    """A change's answer that means: take the object out of the store; ``last`` is what it last was."""
+    """The result of a change that removes the object from the store; ``last`` is its final state."""
 
     last: Any
 
 
 def begin_deletion(kind: Kind[Any], current: Any, options: DeleteOptions, clock: Clock) -> Any:
-    """The object marked for deletion, unchanged if there is nothing to mark, or ``Remove`` if it can go at once."""
+    """Mark the object for deletion. Return it unchanged if it is already marked, or ``Remove`` if nothing delays it."""
     meta = current.metadata
     if isinstance(current, Namespace) and current.spec.finalizers:
         return _terminating(current, options, clock)
@@ -81,7 +81,7 @@ def begin_deletion(kind: Kind[Any], current: Any, options: DeleteOptions, clock:
 
 
 def _terminating(namespace: Namespace, options: DeleteOptions, clock: Clock) -> Namespace:
-    """A namespace stays until its controller has emptied it and taken the finalizer off its spec."""
+    """Mark a namespace as terminating. It stays until its controller has emptied it and removed the finalizer."""
     meta = namespace.metadata
     if meta.deletion_timestamp is not None:
         return namespace
@@ -93,7 +93,7 @@ def _terminating(namespace: Namespace, options: DeleteOptions, clock: Clock) -> 
 
 
 def ready_to_remove(obj: Any) -> bool:
-    """True when the object is being deleted and neither a grace period nor a finalizer holds it."""
+    """Return whether the object is being deleted and has neither a grace period nor a finalizer left."""
     meta = obj.metadata
     return (
         meta.deletion_timestamp is not None
@@ -107,12 +107,14 @@ def _marks(meta: ObjectMeta, grace: int, clock: Clock) -> dict[str, Any]:
     deadline = clock.timestamp() if grace == 0 else clock.format(clock.kernel.now // SECOND + grace)
     marks: dict[str, Any] = {"deletion_timestamp": deadline, "deletion_grace_period_seconds": grace}
     if meta.generation:
-        marks["generation"] = meta.generation + 1  # its controllers have to act differently now
+        marks["generation"] = (
+            meta.generation + 1
+        )  # the generation tells controllers that the object is now being deleted
     return marks
 
 
 def _shortened(meta: ObjectMeta, grace: int | None, clock: Clock) -> dict[str, Any]:
-    """A deletion under way can only be made shorter."""
+    """Shorten the grace period of a deletion in progress; it cannot be extended."""
     assert meta.deletion_timestamp is not None
     pending = meta.deletion_grace_period_seconds or 0
     if grace is None or grace >= pending:
@@ -122,7 +124,7 @@ def _shortened(meta: ObjectMeta, grace: int | None, clock: Clock) -> dict[str, A
 
 
 def _with_propagation(kind: Kind[Any], finalizers: tuple[str, ...], propagation: str | None) -> tuple[str, ...]:
-    """The finalizers that make the garbage collector do as asked (shouldOrphanDependents in registry/store.go)."""
+    """Return the finalizers that implement the propagation policy (shouldOrphanDependents in registry/store.go)."""
     if propagation not in (None, BACKGROUND, FOREGROUND, ORPHAN):
         raise bad_request(f"propagationPolicy must be Background, Foreground or Orphan, not {propagation!r}")
     if propagation is None:

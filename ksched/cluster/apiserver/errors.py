@@ -1,4 +1,4 @@
-"""What the api-server answers instead of an object (apimachinery pkg/api/errors)."""
+"""The api-server's errors (apimachinery pkg/api/errors)."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from ksched.objects.validation.field_errors import FieldErrors
 
 
 class ApiError(Exception):
-    """A refused request: HTTP ``code``, machine-readable ``reason`` and ``message`` as in upstream's Status object.
+    """A rejected request, with the HTTP ``code``, ``reason`` and ``message`` of upstream's Status object.
 
-    ``details`` says which object it is about, and why in parts; ``retry_after``: seconds until it is worth another try.
+    ``details`` identifies the object and lists the causes. ``retry_after`` is the number of seconds to wait before a
+    retry.
     """
 
     def __init__(
@@ -28,7 +29,7 @@ class ApiError(Exception):
         self.details = details
         self.retry_after = retry_after
         self.warnings: list[str] = []
-        """Texts of the Warning headers that go with the answer."""
+        """The texts of the response's Warning headers."""
         super().__init__(code, reason, message)
 
     def __str__(self) -> str:
@@ -40,12 +41,12 @@ class ApiError(Exception):
 
     @property
     def is_temporary(self) -> bool:
-        """True when the api-server could not be reached, or could not do it now: the request may help later."""
+        """Whether the api-server was unreachable or unavailable, so that a retry may succeed."""
         return self.code >= 500
 
     @property
     def is_conflict(self) -> bool:
-        """True when the object has moved on: read it again and retry."""
+        """Whether the object has changed since it was read: read it again and retry."""
         return self.code == 409 and self.reason == "Conflict"
 
     @property
@@ -62,7 +63,7 @@ def ignore(result: Any, error: Exception | None) -> None:
 
 
 def object_details(resource: str, name: str | None) -> dict[str, Any]:
-    """Which object an error is about; ``resource`` is a plural or a kind, with its group if it has one."""
+    """Identify the object of an error; ``resource`` is a plural or a kind, with its group if it has one."""
     kind, _, group = resource.partition(".")
     details = {"name": name, "group": group, "kind": kind}
     return {key: value for key, value in details.items() if value}
@@ -103,19 +104,19 @@ def invalid_value(kind: str, name: str, path: str, value: object, why: str) -> A
 
 
 def negative_replicas(name: str, replicas: int) -> ApiError:
-    """Refused by the scale subresource."""
+    """Build the scale subresource's error for a negative number of replicas."""
     return invalid_value("Scale.autoscaling", name, "spec.replicas", replicas, "must be greater than or equal to 0")
 
 
 def invalid(kind: str, name: str, violated: FieldErrors) -> ApiError:
-    """``kind`` has its group: ``Deployment.apps``."""
+    """Build the 422 error for an invalid object. ``kind`` includes its group: ``Deployment.apps``."""
     details = object_details(kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.body, "field": e.path} for e in violated.found]
     return ApiError(422, "Invalid", f'{kind} "{name}" is invalid: {violated.text}', details)
 
 
 def forbidden(resource: str, name: str, why: str) -> ApiError:
-    """Refused by an admission plugin."""
+    """Build the 403 error of an admission plugin."""
     message = f'{resource} "{name}" is forbidden: {why}'
     return ApiError(403, "Forbidden", message, object_details(resource, name))
 
@@ -125,7 +126,7 @@ def bad_request(why: str) -> ApiError:
 
 
 def internal(why: str) -> ApiError:
-    """An error that upstream passes on as it is."""
+    """Build the error for a failure that upstream passes on without classifying it."""
     return ApiError(500, "", why)
 
 

@@ -1,7 +1,7 @@
-"""Informers of everything but nodes and pods that a scheduling framework reads: they fill its listers.
+"""Informers that fill a scheduling framework's listers with every kind except nodes and pods.
 
-The scheduler has them, and so have autoscalers, which ask the scheduler's filters about a cluster they see for
-themselves. Upstream: pkg/scheduler/eventhandlers.go, addAllEventHandlers.
+The scheduler uses them, and so do autoscalers, which run the scheduler's filters on their own view of the cluster.
+Upstream: pkg/scheduler/eventhandlers.go, addAllEventHandlers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Moved = Callable[[ClusterEvent, Any, Any], object]
 def start_informers(
     client: Client, objects: Listers, namespaces: Namespaces, moved: Moved, awaited: Collection[str] = ()
 ) -> None:
-    """Start them all; ``moved(event, old, new)`` is called once the listers know.
+    """Start the informers. ``moved(event, old, new)`` is called after the listers are updated.
 
     ``awaited`` are the kinds for whose events plugins wait.
     """

@@ -21,11 +21,11 @@ Key = tuple[str, str]
 
 
 class Informer(Generic[K]):
-    """``store`` maps (namespace, name) to the object; handlers are called after it has been brought up to date.
+    """A cache of objects: ``store`` maps (namespace, name) to each. Handlers are called after it is updated.
 
-    It lists, then watches from the list's revision; when the watch breaks off because history was compacted (410)
-    it lists again and reports the differences. ``synced`` is True once the first list is in, and ``listed`` is the
-    revision of the last one.
+    It lists, then watches from the list's revision. If the watch ends because history was compacted (410), it lists
+    again and reports the differences. ``synced`` is True after the first list, and ``listed`` is the revision of the
+    latest.
     """
 
     def __init__(self, client: Client, cls: type[K], selection: Selection) -> None:
@@ -37,14 +37,14 @@ class Informer(Generic[K]):
         self.is_lost = False
         """True from the loss of the connection to the api-server until the store is up to date again."""
         self.on_connection: tuple[Callable[[], object], ...] = ()
-        """Called when that has changed."""
+        """Called when the connection is lost, and when the store has caught up again."""
         self._client = client
         self._selection = selection
         self._on_add: list[Callable[[K], object]] = []
         self._on_update: list[Callable[[K, K], object]] = []
         self._on_delete: list[Callable[[K], object]] = []
         self.on_relist: list[Callable[[], object]] = []
-        """Called when it has listed again: what came and went meanwhile is never reported."""
+        """Called after a new list. Objects that were created and deleted in the gap are never reported."""
         self._watch: Watch | None = None
         self._pause = self._failed_at = 0
 
@@ -54,9 +54,9 @@ class Informer(Generic[K]):
         on_update: Callable[[K, K], object] | None = None,
         on_delete: Callable[[K], object] | None = None,
     ) -> None:
-        """Call ``on_add(obj)``, ``on_update(old, new)`` and ``on_delete(last)``.
+        """Register ``on_add(obj)``, ``on_update(old, new)`` and ``on_delete(last)``.
 
-        A late handler gets what is there already as added.
+        A handler that is added late receives the existing objects as additions.
         """
         if on_add is not None:
             self._on_add.append(on_add)
@@ -72,16 +72,16 @@ class Informer(Generic[K]):
         self.add_handler(changed, lambda old, new: changed(new), deleted)
 
     def get(self, namespace: str | None, name: str) -> K | None:
-        """The object as this informer knows it, or None."""
+        """Return the cached object, or None."""
         return self.store.get((namespace or "", name))
 
     def find(self, key: str) -> K | None:
-        """The object with the key ``namespace/name``, or None."""
+        """Return the cached object with the key ``namespace/name``, or None."""
         namespace, _, name = key.partition("/")
         return self.store.get((namespace, name))
 
     def list(self) -> list[K]:
-        """All objects, in the order they became known."""
+        """Return all objects, in the order in which they were first seen."""
         return list(self.store.values())
 
     def start(self) -> None:
@@ -91,7 +91,7 @@ class Informer(Generic[K]):
         self._client.list_selected(self.cls, self._selection, self._listed)
 
     def stop(self) -> None:
-        """Watch no more. The store stays as it is."""
+        """Stop watching, and keep the store as it is."""
         self.stopped = True
         if self._watch is not None:
             self._watch.stop()
@@ -127,7 +127,7 @@ class Informer(Generic[K]):
         api.kernel.call_later(int(self._pause * (1 + jitter)), self.start)
 
     def _found(self, *, is_lost: bool) -> None:
-        """The connection to the api-server is lost, or the store is up to date after that."""
+        """Record that the connection to the api-server was lost, or that the store has caught up since."""
         self.is_lost = is_lost
         for tell in self.on_connection:
             tell()

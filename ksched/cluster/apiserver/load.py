@@ -1,6 +1,6 @@
-"""How busy an api-server is: what it is asked, what it tells watching clients, how long its writes to etcd take.
+"""Load counters of an api-server: requests, watch events and the latency of its writes to etcd.
 
-An api-server counts only if it is given a :class:`Load`; without one its calls are the same as ever.
+An api-server counts only if it is given a :class:`Load`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _COMPONENTS = {
     "system:node:": "kubelet_requests",
     "kubelets": "kubelet_requests",
 }
-"""How the users of a component begin, and what its requests are counted as."""
+"""Maps the prefix of a component's user names to the counter of its requests."""
 _OTHERS = "other_requests"
 _EVENTS = "watch_events"
 COUNTS = (*_COMPONENTS.values(), _OTHERS, _EVENTS)
@@ -34,19 +34,19 @@ class Load:
         self._write_ns = array("q")
 
     def take(self) -> tuple[dict[str, int], array[int]]:
-        """(counts, latencies of writes) since the last call."""
+        """Return the counts and the write latencies since the last call."""
         taken = dict(self._counts), self._write_ns[:]
         self._counts.update(dict.fromkeys(self._counts, 0))
         del self._write_ns[:]
         return taken
 
     def counted(self, verbs: Any, user: str) -> Any:
-        """The api-server's verbs; each is counted as a request of this user when it is called."""
+        """Wrap the api-server's verbs to count each call as a request of this user."""
         name = next((name for prefix, name in _COMPONENTS.items() if user.startswith(prefix)), _OTHERS)
         return _Counted(verbs, self._counts, name)
 
     def sent(self, send: Callable[[Any], object]) -> Callable[[Any], object]:
-        """A watch's ``send``; each event is counted."""
+        """Wrap a watch's ``send`` to count each event."""
 
         def counted(event: Any) -> None:
             self._counts[_EVENTS] += 1
@@ -55,7 +55,7 @@ class Load:
         return counted
 
     def timed(self, etcd: Any) -> Any:
-        """The same etcd; each write of an object is timed."""
+        """Wrap etcd to time each write of an object."""
         return _Timed(etcd, self._kernel, self._write_ns)
 
 
@@ -65,7 +65,7 @@ class _Counted:
         self._counts = counts
         self._name = name
 
-    def __getattr__(self, verb: str) -> Any:  # once for each call: clients keep no verb
+    def __getattr__(self, verb: str) -> Any:  # counts calls, since clients look a verb up for each
         self._counts[self._name] += 1
         return getattr(self._verbs, verb)
 

@@ -1,6 +1,6 @@
-"""Clients that do not reach the api-server: it is down, or the network between them is cut. Or it is slow.
+"""Outages and slowdowns between clients and the api-server.
 
-What was on its way is lost, new requests fail, watches break off; what a client does then is its own business.
+In an outage, messages in flight are lost, new requests fail and watches end. Each client handles its own retries.
 """
 
 from __future__ import annotations
@@ -17,19 +17,22 @@ if TYPE_CHECKING:
     from ksched.cluster.apiserver.client import Client
 
 _DIAL_TIMEOUT = 30 * SECOND
-"""So long client-go waits for an answer from the other end of a network that is cut (transport/cache.go)."""
+"""How long client-go waits for a response across a network partition (transport/cache.go)."""
 
 
 class Unreachable(ApiError):
-    """There was no answer: whether the request was carried out is unknown."""
+    """No response arrived, so it is unknown whether the request was carried out."""
 
     def __init__(self) -> None:
         super().__init__(503, "ServiceUnavailable", "the api-server cannot be reached")
 
 
 class Outage:
-    """One client's outage. Calls wait for its end as long as ``patience`` says (ns); with 0 they are refused, and with
-    None they are dropped: the client is gone."""
+    """One client's outage.
+
+    Calls wait up to ``patience`` (ns) for its end. With 0 they fail at once, and with None they are dropped because the
+    client no longer exists.
+    """
 
     def __init__(self, kernel: Kernel, patience: int | None) -> None:
         self._kernel = kernel
@@ -38,7 +41,7 @@ class Outage:
         self._count = 0
 
     def hold(self, go_on: Callable[[], object], fail: Callable[[Unreachable], object]) -> None:
-        """``go_on()`` once the outage is over, or ``fail(error)`` if that takes too long."""
+        """Call ``go_on()`` when the outage ends, or ``fail(error)`` if the call times out first."""
         if self._patience is None:
             return
         if not self._patience:
@@ -53,7 +56,7 @@ class Outage:
         fail(Unreachable())
 
     def end(self) -> None:
-        """Let all calls that still wait go on."""
+        """Resume all calls that still wait."""
         waiting, self._waiting = self._waiting, {}
         for timer, go_on in waiting.values():
             timer.cancel()
@@ -61,7 +64,7 @@ class Outage:
 
 
 class Outages:
-    """Which clients of one api-server do not reach it: ``cluster.api.outages``."""
+    """Tracks which clients cannot reach an api-server (``cluster.api.outages``)."""
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
@@ -72,7 +75,7 @@ class Outages:
         self._is_down = False
 
     def join(self, client: Client) -> None:
-        """There is one more client."""
+        """Register a client."""
         self._clients.setdefault(client.user, []).append(client)
         if client.user in self._delays:
             client.set_delay(self._delays[client.user])
@@ -80,7 +83,7 @@ class Outages:
             self._apply([client])
 
     def leave(self, client: Client) -> None:
-        """The machine or process that the client was part of is gone."""
+        """Remove a client whose machine or process has ended."""
         others = self._clients[client.user]
         others.remove(client)
         if not others:
@@ -88,27 +91,27 @@ class Outages:
         client.set_outage(Outage(self._kernel, None))
 
     def stop_server(self) -> None:
-        """The api-server's process ends: every connection is refused."""
+        """Stop the api-server, so that every connection is refused."""
         self._is_down = True
         self._apply(chain(*self._clients.values()))
 
     def start_server(self) -> None:
-        """The api-server serves again."""
+        """Restart the api-server."""
         self._is_down = False
         self._apply(chain(*self._clients.values()))
 
     def cut(self, user: str) -> None:
-        """Nothing gets through between the clients of a user and the api-server."""
+        """Partition the clients of a user from the api-server."""
         self._cut.add(user)
         self._apply(self._clients.get(user, ()))
 
     def mend(self, user: str) -> None:
-        """The network of a user is whole again."""
+        """End the network partition of a user."""
         self._cut.discard(user)
         self._apply(self._clients.get(user, ()))
 
     def delay(self, user: str, delay: Delay | None) -> None:
-        """Everything between the clients of a user and the api-server takes so long each way; None: as configured."""
+        """Set the one-way latency between a user's clients and the api-server; None restores the configured one."""
         if delay is None:
             self._delays.pop(user, None)
         else:
@@ -117,7 +120,7 @@ class Outages:
             client.set_delay(delay)
 
     def users(self, prefix: str) -> list[str]:
-        """All users whose names begin so."""
+        """List the users whose names have this prefix."""
         return [user for user in self._clients if user.startswith(prefix)]
 
     def _apply(self, clients: Iterable[Client]) -> None:

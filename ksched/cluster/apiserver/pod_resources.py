@@ -18,17 +18,17 @@ Amounts = dict[str, Quantity]
 
 
 def pod_requests(spec: PodSpec) -> Amounts:
-    """What the pod requests, its runtime's overhead apart."""
+    """Return the pod's requests, without the overhead of its RuntimeClass."""
     return _together(spec, "requests")
 
 
 def pod_limits(spec: PodSpec) -> Amounts:
-    """The limits of the pod, its runtime's overhead apart."""
+    """Return the pod's limits, without the overhead of its RuntimeClass."""
     return _together(spec, "limits")
 
 
 def _together(spec: PodSpec, what: str) -> Amounts:
-    """The aggregate of the containers, unless the pod has an amount of its own."""
+    """Aggregate the containers' amounts, except for resources that are set at pod level."""
     total: Amounts = aggregate(spec, attrgetter(f"resources.{what}"))
     if spec.resources is not None:
         whole = getattr(spec.resources, what)
@@ -37,20 +37,20 @@ def _together(spec: PodSpec, what: str) -> Amounts:
 
 
 def initial_status(spec: PodSpec) -> PodStatus:
-    """A new pod is Pending, with its QoS class and, if it is gated, the condition that says so."""
+    """Return the status of a new pod: Pending, with its QoS class and any SchedulingGated condition."""
     return _pending(qos_class(spec), bool(spec.scheduling_gates))
 
 
 @cache
 def _pending(qos: str, gated: bool) -> PodStatus:
-    """The same object for equal arguments: results about a status are cached by its identity."""
+    """Return one shared object for equal arguments, since results about a status are cached by its identity."""
     status = PodStatus(phase=PENDING, qos_class=qos)
     return status.replaced(conditions=(_GATED,)) if gated else status
 
 
 @lru_cache(64)
 def gated_since(qos: str, now: str) -> PodStatus:
-    """The initial status of a gated pod that is made now: one object for all alike."""
+    """Return the shared initial status of gated pods that are created at this time."""
     return _pending(qos, True).replaced(conditions=(_GATED.replaced(last_transition_time=now),))
 
 
@@ -63,9 +63,9 @@ _GATED = Condition(
 
 
 def qos_class(spec: PodSpec) -> str:
-    """Guaranteed, Burstable or BestEffort (pkg/apis/core/v1/helper/qos), by requests and limits for cpu and memory.
+    """Return Guaranteed, Burstable or BestEffort, from cpu and memory (pkg/apis/core/v1/helper/qos).
 
-    Those of the pod as a whole count instead of the containers', if it has any.
+    Pod-level resources, if there are any, replace those of the containers.
     """
     requests: dict[str, int] = {}
     limits: dict[str, int] = {}

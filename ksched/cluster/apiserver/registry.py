@@ -23,10 +23,7 @@ def resource_name(model: type[KubeObject]) -> str:
 
 
 class Resource:
-    """A kind as it is served.
-
-    ``name``: see :func:`resource_name`; ``prefix`` is how the etcd keys of its objects begin.
-    """
+    """A served kind. ``name`` is its :func:`resource_name`, and ``prefix`` that of its objects' etcd keys."""
 
     __slots__ = ("_path", "kind", "name", "namespaced", "prefix")
 
@@ -98,7 +95,7 @@ _LETTERS = np.array(list(ALPHABET))
 _SUFFIX = 5
 _MAX_BASE = 63 - _SUFFIX
 _BLOCK = 256
-"""So many are made at a time."""
+"""The number of name suffixes that are drawn at a time."""
 
 
 class Names:
@@ -124,7 +121,7 @@ class Names:
         return f"{self._uid_head}{number:012x}"
 
     def generate(self, base: str) -> str:
-        """``base`` and five random characters; a base too long for a name is cut."""
+        """Append five random characters to ``base``, which is truncated if the name would be too long."""
         if not self._ready:
             drawn = self._generator.integers(0, len(ALPHABET), size=(_BLOCK, _SUFFIX))
             self._ready = _LETTERS[drawn].view(f"U{_SUFFIX}").ravel().tolist()

@@ -1,4 +1,4 @@
-"""Which objects a list or watch is about: namespace, label selector and field selector together."""
+"""The selection of a list or watch: namespace, label selector and field selector."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ _COMMON: dict[str, FieldGetter] = {
 
 
 _TERMS = re.compile(r"(?:\\.|[^\\,])+", re.DOTALL)
-"""The parts between commas; a backslash makes the letter after it one of the value."""
+"""Matches the terms between commas; a backslash escapes the next character."""
 _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL)
 
 
 def selectable_fields(model: type[KubeObject]) -> dict[str, FieldGetter]:
-    """What field selectors may name. Cluster-scoped kinds with fields of their own know no namespace."""
+    """Return the fields that selectors may name. Cluster-scoped kinds with fields of their own lack the namespace."""
     own = DECLARED[model].fields
     common = _COMMON if model.NAMESPACED or not own else {"metadata.name": _COMMON["metadata.name"]}
     return {**common, **own}
 
 
 def _unknown(model: type[KubeObject], field: str) -> str:
-    """Upstream has a sentence for the kinds with fields of their own, one for Jobs, and one for all others."""
+    """Word the error for an unsupported field. Upstream's text differs for Jobs and for kinds with own fields."""
     if model.KIND == "Job":
         return f'field label "{field}" not supported for Job'
     if DECLARED[model].fields:
@@ -72,19 +72,19 @@ class FieldSelector:
                 self._equal.append((field, known[field], value))
 
     def tests(self) -> list[Predicate]:
-        """The requirements as functions; all must be true of an object."""
+        """Return the requirements as predicates, all of which a selected object satisfies."""
         return [
             *(_equals(getter, value) for _, getter, value in self._equal),
             *(_differs(getter, values) for getter, values in self._not_equal.values()),
         ]
 
     def exact(self, field: str) -> str | None:
-        """The value ``field`` is required to equal, if there is such a requirement."""
+        """Return the value that ``field`` must equal, if the selector requires one."""
         return next((value for name, _, value in self._equal if name == field), None)
 
 
 class Selection:
-    """The parameters of a list or watch. Raises ApiError 400 for selectors that make no sense."""
+    """The parameters of a list or watch. Raises ApiError 400 for an invalid selector."""
 
     __slots__ = ("by_namespace_alone", "everything", "fields", "is_one_test", "matches", "namespace")
 

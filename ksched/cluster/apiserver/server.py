@@ -1,7 +1,7 @@
 """The api-server: verbs on objects, stored in etcd with optimistic concurrency, observed through watch caches.
 
-Every verb answers through ``then(result, error)``, exactly one of which is None. Clients reach it through
-:class:`ksched.cluster.apiserver.client.Client`, which adds the way there and back.
+Every verb responds through ``then(result, error)``, exactly one of which is None. Clients use
+:class:`ksched.cluster.apiserver.client.Client`, which adds the network latency.
 """
 
 from __future__ import annotations
@@ -49,11 +49,11 @@ from ksched.sim.streams import Streams
 
 _PODS = RESOURCES[Pod]
 _BETWEEN_LISTS = SECOND
-"""After a list that etcd could not serve (the cacher's reflector waits 0.8 s at first)."""
+"""The delay before a failed list is retried (the cacher's reflector waits 0.8 s at first)."""
 
 
 class ObjectList(NamedTuple):
-    """The answer of a list: objects in order of key, and the revision they are all true at."""
+    """The result of a list: the objects sorted by key, and the revision at which they were read."""
 
     items: list[Any]
     resource_version: str
@@ -72,7 +72,7 @@ class ApiServer:
         features: Features = DEFAULT_FEATURES,
         load: Load | None = None,
     ) -> None:
-        """``load`` counts what there is to do."""
+        """Create an api-server. ``load``, if given, counts its requests and watch events."""
         self.kernel = kernel
         self.load = load
         self.etcd: Etcd = etcd if load is None else load.timed(etcd)
@@ -116,11 +116,11 @@ class ApiServer:
         self._follow(resource, cacher, self.etcd.store.revision + 1)
 
     def _follow(self, resource: Resource, cacher: Cacher, revision: int) -> None:
-        """Have a cache told of every change from ``revision`` on."""
+        """Send a cache every change from ``revision`` on."""
         self.etcd.watch(cacher.receive, resource.prefix, prefix_end(resource.prefix), start_revision=revision)
 
     def _fill(self, resource: Resource, cacher: Cacher) -> None:
-        """Read all objects of a kind from etcd into its cache, and go on from there."""
+        """Load all objects of a kind from etcd into its cache, and then watch for changes."""
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
             if response is None:
@@ -132,7 +132,7 @@ class ApiServer:
         self.etcd.submit(Range(resource.prefix, prefix_end(resource.prefix)), answer)
 
     def dry_run(self) -> ApiServer:
-        """This api-server for one request that is to be answered, but not carried out."""
+        """Return a view of this api-server that validates one request without storing its result."""
         view = copy(self)
         view.etcd = DryRun(self.etcd)  # type: ignore[assignment]
         view._service_allocator = self._service_allocator.for_dry_run()
@@ -140,13 +140,13 @@ class ApiServer:
         return view
 
     def client(self, user: str) -> Client:
-        """A client of its own connection; ``user`` names it and its random streams."""
+        """Create a client with its own connection; ``user`` names it and its random streams."""
         client = Client(self, user)
         self.outages.join(client)
         return client
 
     def close(self) -> None:
-        """Let go of everything (:meth:`ksched.cluster.cluster.Cluster.close`)."""
+        """Release all references; see :meth:`ksched.cluster.cluster.Cluster.close`."""
         for part in (*self._cachers.values(), self):
             vars(part).clear()
 
@@ -156,7 +156,7 @@ class ApiServer:
     # -- reading ----------------------------------------------------------------------------------------------
 
     def get(self, cls: type[KubeObject], namespace: str | None, name: str, then: Then) -> None:
-        """The current object, read from etcd; 404 when there is none."""
+        """Read an object from etcd; 404 if it does not exist."""
         resource = self._resources[cls]
 
         def answer(response: RangeResponse | None, error: EtcdError | None) -> None:
@@ -170,16 +170,16 @@ class ApiServer:
         self.etcd.submit(Range(resource.key(namespace, name)), answer)
 
     def list_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """An ObjectList from the watch cache (resourceVersion=0), which may be behind."""
+        """List from the watch cache (resourceVersion=0), which may be stale."""
         cacher = self._cacher(cls)
         then(ObjectList(cacher.list(selection), str(cacher.revision)), None)
 
     def list(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """An ObjectList read from etcd."""
+        """List from etcd."""
         self.list_at(cls, selection, 0, then)
 
     def list_at(self, cls: type[KubeObject], selection: Selection, revision: int, then: Then) -> None:
-        """An ObjectList as of ``revision`` (0: now); 410 when that is compacted."""
+        """List as of ``revision`` (0: the latest); 410 if that is compacted."""
         resource = self._resources[cls]
         prefix = resource.prefix if selection.namespace is None else resource.key(selection.namespace, "")
 
@@ -193,7 +193,7 @@ class ApiServer:
         self.etcd.submit(Range(prefix, prefix_end(prefix), revision=revision), answer)
 
     def page_cached(self, cls: type[KubeObject], selection: Selection, then: Then) -> None:
-        """The whole list from the watch cache, as one page."""
+        """Return the whole list from the watch cache as one page."""
         cacher = self._cacher(cls)
         then(ObjectList(cacher.list(selection), str(self.etcd.store.revision)), None)
 
@@ -204,13 +204,13 @@ class ApiServer:
         revision: int,
         send: Callable[[WatchEvent], object],
     ) -> Watcher:
-        """Send every change after ``revision``. Raises ApiError 410 when that is too long ago."""
+        """Send every change after ``revision``. Raises ApiError 410 if it has left the watch cache."""
         return self._cacher(cls).watch(selection, revision, send)
 
     def observe(
         self, cls: type[KubeObject], send: Callable[[WatchEvent], object], selection: Selection | None = None
     ) -> None:
-        """Send every change, for those who record the cluster and are no part of it: nothing makes them miss one."""
+        """Send every change to a recorder outside the modelled cluster. Faults and compaction do not affect it."""
         self._cacher(cls).observe(selection or Selection(cls), send)
 
     def unwatch(self, cls: type[KubeObject], watcher: Watcher) -> None:
@@ -258,7 +258,7 @@ class ApiServer:
         self._update(obj, None, then)
 
     def check_preconditions(self, wanted: KubeObject, current: KubeObject) -> None:
-        """409 when ``wanted`` was made for another revision, or for another object of this name."""
+        """Raise ApiError 409 if ``wanted`` has the resourceVersion or uid of another object state."""
         updates.check_preconditions(self._resources[type(current)], wanted, current)
 
     def update_status(self, obj: KubeObject, then: Then) -> None:
@@ -324,13 +324,13 @@ class ApiServer:
         self._modify(resource, namespace, name, begin, begun)
 
     def collect(self, obj: KubeObject, then: Then) -> None:
-        """Remove an object that has ended, unless it has changed: at once, without marking it as being deleted."""
+        """Remove a finished object immediately, without a deletion timestamp, unless it has changed."""
         meta = obj.metadata
         key = self._resources[type(obj)].key(meta.namespace, obj.name)
         self.etcd.submit(DeleteIf(key, int(meta.resource_version or 0)), lambda response, error: then(obj, None))
 
     def bind(self, namespace: str, name: str, wanted: Assignment, then: Then) -> None:
-        """pods/binding: 409 when the pod has a node already, is another one by uid, or is being deleted."""
+        """Bind a pod (pods/binding); 409 if it already has a node, has another uid, or is being deleted."""
         if self._is_strict:
             try:
                 wanted = self.admission.admit_binding(namespace, name, wanted)

@@ -20,23 +20,23 @@ _PORT_RANGE = f"provided port is not in the valid range. The range of valid port
 
 
 class ServiceAllocator:
-    """Gives services what they do not name themselves. ``services()`` are those there are.
+    """Allocates the cluster IPs and node ports that a Service leaves unset. ``services()`` lists the existing ones.
 
-    In a ``dry_run`` every service gets the same address, the first, which none really has.
+    In a ``dry_run``, every Service gets the first address of the range, which is never really allocated.
     """
 
     def __init__(self, services: Callable[[], Iterable[Service]], *, dry_run: bool = False) -> None:
         self._services = services
         self._dry_run = dry_run
         self._given = 0
-        """How many addresses have been given; the next is tried first, so that none is reused before all were."""
+        """The number of allocations so far. Addresses are tried in turn, so none is reused until all were used."""
 
     def for_dry_run(self) -> ServiceAllocator:
-        """One whose results are not kept."""
+        """Return an allocator whose allocations are not kept."""
         return ServiceAllocator(self._services, dry_run=True)
 
     def allocate(self, service: Service) -> Service:
-        """The service with its families, addresses and ports. Raises ApiError 422 for one that is not to be had."""
+        """Fill in the Service's IP families, addresses and ports. Raises ApiError 422 if one is unavailable."""
         spec = _with_families(service)
         if spec.type != EXTERNAL_NAME:
             spec = self._with_address(service, spec)

@@ -24,7 +24,7 @@ Change = Callable[[Any], Any]
 
 
 class Update(NamedTuple):
-    """One read-modify-write under way."""
+    """A read-modify-write operation in progress."""
 
     etcd: Etcd
     sizes: Sizes
@@ -67,7 +67,7 @@ class Update(NamedTuple):
         etcd.submit(PutIf(key, new, revision, sizes.of(new)), self._committed)
 
     def _overtaken(self, found: KeyValue | None) -> None:
-        """Another write came first: try again on its result."""
+        """Retry on the result of a write that came first."""
         if found is None:
             self.then(None, errors.not_found(self.resource.name, self.name))
         else:
@@ -103,7 +103,7 @@ class DryRun:
         self._etcd = etcd
 
     def submit(self, op: Any, then: Callable[[Any, EtcdError | None], object]) -> None:
-        """Answer to this operation."""
+        """Answer an operation without storing anything."""
         if not isinstance(op, PutIf | DeleteIf):
             self._etcd.submit(op, then)
             return
@@ -122,21 +122,21 @@ class DryRun:
 
 
 _WITHOUT_TEXTS = 250 + 900
-"""Metadata without labels and annotations, and a status."""
+"""Typical sizes in bytes of metadata without labels and annotations, and of a status."""
 _AROUND_TWO_TEXTS = 6
-"""Their quotes, a colon and a comma."""
+"""The JSON punctuation of one label or annotation: quotes, a colon and a comma."""
 _SPECS_KEPT = 1 << 14
-"""About as many as there are bound pods in a large run: each has a spec of its own node."""
+"""About the number of bound pods in a large run, since a bound spec includes its node."""
 
 # Shared by all clusters of the process: they have pods of the same specs.
 _ENCODED: IdentityCache[Any, int] = IdentityCache()
 
 
 class Sizes:
-    """How many bytes one api-server's objects would take in etcd, without encoding them each time.
+    """Estimates the sizes of objects in etcd without encoding each one.
 
-    The spec's JSON is measured once per distinct spec; metadata is added up from its parts; a status counts as a
-    typical one of its kind. Good enough for what reads it: etcd's request limit and database size.
+    A spec is encoded once, metadata is summed from its parts, and a status has a typical size for its kind. The
+    estimate serves only etcd's request limit and database size.
     """
 
     def __init__(self) -> None:
@@ -171,19 +171,17 @@ def _encoded(spec: Any) -> int:
 
 
 _REVISIONS = 1 << 13
-"""So many are always there; compaction by number comes at twice as many."""
+"""The number of revisions that are always kept; compaction starts at twice as many."""
 
 
 class Compactor:
     """Periodic compaction of etcd (storage/etcd3/compact.go). An ``interval`` (ns) of 0 keeps all history.
 
-    Every interval it compacts to the revision that was current an interval ago, so clients always have at least that
-    long to catch up. Rounds in which nothing was written are not stepped: the timer runs only while there is something
-    to compact, on the same grid of times.
+    Each round compacts to the revision of the previous one, so clients have at least one interval to catch up. The
+    timer runs only while there is something to compact, at the same multiples of the interval.
 
-    ``instant``: whether messages between the api-server and its clients take no time. Then no client can be behind,
-    and the past is of use only to a reader that asks for it, so compaction also comes after a number of writes: ten
-    minutes of a busy cluster are millions of objects.
+    If messages are ``instant``, no client can fall behind. Compaction then also follows a fixed number of writes,
+    because ten minutes of a busy cluster hold millions of objects.
     """
 
     def __init__(self, kernel: Kernel, etcd: Etcd, interval: int, *, instant: bool = False) -> None:
@@ -196,7 +194,7 @@ class Compactor:
         self._instant = instant
 
     def include(self, cacher: Cacher) -> None:
-        """A kind is served from this cache."""
+        """Register the watch cache of a kind."""
         self._cachers.append(cacher)
         if self._interval:
             cacher.on_change += (self._changed,)

@@ -36,17 +36,17 @@ class Assignment(NamedTuple):
 
 
 class BoundSpecs:
-    """Specs with ``nodeName`` set: one object per spec and node, shared by pods of one template."""
+    """Caches specs with ``nodeName`` set: one object per spec and node, shared by the pods of a template."""
 
     def __init__(self, sizes: Sizes | None) -> None:
         """Without ``sizes`` the specs are never stored in etcd, and can be sparse."""
         self._sizes = sizes
-        # Per spec what to copy, and the copies there are by node.
+        # For each spec: the fields to copy, and its copies by node.
         self._by_node: IdentityCache[PodSpec, tuple[PodSpec, dict[str, PodSpec]]] = IdentityCache()
         self._kept = 0
 
     def get(self, spec: PodSpec, node: str) -> PodSpec:
-        """``spec`` on ``node``."""
+        """Return ``spec`` with ``nodeName`` set to ``node``."""
         known = self._by_node.entries.get(id(spec))
         if known is None:
             known = spec, self._by_node.put(spec, (sparse(spec) if self._sizes is None else spec, {}))
@@ -66,7 +66,7 @@ class BoundSpecs:
 
 
 def bound(name: str, wanted: Assignment, clock: Clock, specs: BoundSpecs, clears_nomination: bool, pod: Pod) -> Pod:
-    """The pod with the Binding applied (pkg/registry/core/pod/storage, assignPod)."""
+    """Apply a Binding to a pod (pkg/registry/core/pod/storage, assignPod)."""
     node, wanted_uid, annotations, labels = wanted
     meta, spec = pod.metadata, pod.spec
     if not node:
@@ -99,7 +99,7 @@ _LAST_SCHEDULED: IdentityCache[PodStatus, PodStatus] = IdentityCache(64)
 
 
 def _scheduled(status: PodStatus, now: str) -> PodStatus:
-    """The status with PodScheduled true: one object for pods of one status and second."""
+    """Set PodScheduled to true. Pods with the same status and second share the result."""
     last = _LAST_SCHEDULED.get(status)
     if last is not None and last.conditions[-1].last_transition_time == now:
         return last
@@ -115,7 +115,7 @@ _EVICTING: Final = Condition(
 _NONE_ALLOWED: Final = Condition(type="DisruptionAllowed", status="False", reason="InsufficientPods", message="")
 _RETRY_AFTER_S: Final = 10
 _MOST_DISRUPTED: Final = 2000
-"""So many evictions may wait for the disruption controller to notice them."""
+"""The most evictions that the disruption controller may not yet have observed."""
 
 
 class Eviction:
@@ -129,7 +129,7 @@ class Eviction:
         self._then = then
 
     def start(self) -> None:
-        """Read the pod, and see who has a say."""
+        """Read the pod, and find the disruption budgets that cover it."""
         self._api.get(Pod, self._namespace, self._name, self._found)
 
     def _found(self, pod: Pod | None, error: ApiError | None) -> None:
@@ -167,7 +167,7 @@ class Eviction:
             self._then(None, error)
 
     def _remove_unchanged(self, pod: Pod, if_changed: Callable[[], object]) -> None:
-        """Delete the pod as it was found: had it become ready meanwhile, a budget might keep it."""
+        """Delete the pod only if it is unchanged: a budget might protect it if it has become ready."""
         if self._options.resource_version is not None:
             self._remove(self._options, self._then)
             return
@@ -181,7 +181,7 @@ class Eviction:
         self._remove(self._options._replace(resource_version=pod.metadata.resource_version), removed)
 
     def _remove(self, options: DeleteOptions, then: Then) -> None:
-        """Tell the pod's controller why it goes, then delete it."""
+        """Add the DisruptionTarget condition, then delete the pod."""
 
         def mark(pod: Pod) -> Pod:
             check_delete_preconditions(POD, pod, options)
@@ -203,7 +203,7 @@ class Eviction:
 
 
 def taking_disruption(pod_name: str, clock: Clock) -> Callable[[PodDisruptionBudget], PodDisruptionBudget]:
-    """Spends one of the disruptions a budget allows, or refuses."""
+    """Return the change that consumes one of a budget's allowed disruptions, or rejects the eviction."""
 
     def take(budget: PodDisruptionBudget) -> PodDisruptionBudget:
         status = budget.status
@@ -262,7 +262,7 @@ def _forbidden(budget: PodDisruptionBudget, message: str, why: str) -> ApiError:
 
 
 def _lets_unready_go(budget: PodDisruptionBudget) -> bool:
-    """A pod that is not ready does not count; by default it goes only while enough others are."""
+    """Return whether an unready pod may be evicted. By default, that requires enough healthy pods."""
     if budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow":
         return True
     desired = budget.status.desired_healthy or 0

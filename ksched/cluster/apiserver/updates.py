@@ -85,7 +85,7 @@ _KEPT_WITH_STATUS = {
 
 
 def _resized(wanted: Pod, current: Pod) -> Pod:
-    """``current`` with the resources of ``wanted``; that itself if its containers are others, which is refused."""
+    """Copy the resources of ``wanted`` to ``current``. If the containers differ, copy the spec, which is invalid."""
     new, old = wanted.spec, current.spec
     if _names(new.containers) != _names(old.containers) or _names(new.init_containers) != _names(old.init_containers):
         return current.replaced(spec=new)
@@ -98,12 +98,12 @@ def _resized(wanted: Pod, current: Pod) -> Pod:
 
 
 def _check_resized(errors: FieldErrors, new: Pod, old: Pod) -> None:
-    """Adds what a resize must not do."""
+    """Add the errors that are specific to a resize."""
     check_resize(errors, new, old, (qos_class(new.spec), old.status.qos_class or ""))
 
 
 def _with_ephemeral_containers(wanted: Pod, current: Pod) -> Pod:
-    """``current`` with the ephemeral containers of ``wanted``."""
+    """Copy the ephemeral containers of ``wanted`` to ``current``."""
     return current.replaced(spec=current.spec.replaced(ephemeral_containers=wanted.spec.ephemeral_containers))
 
 

@@ -101,7 +101,7 @@ class Group:
         return max(leaders, key=lambda member: member.node.raft.term, default=None)
 
     def member(self, member: int) -> Member:
-        """InputError for an id that is no member's."""
+        """Return the member with this id; raise InputError if there is none."""
         if member not in self.members:
             known = ", ".join(str(other) for other in self.members)
             raise InputError(f"no member {member}", where="etcd", hint=f"There are {known}.")

@@ -101,7 +101,7 @@ class Etcd:
         return (member or self._group.members[self._endpoint]).store
 
     def close(self) -> None:
-        """Let go of everything (:meth:`ksched.cluster.cluster.Cluster.close`)."""
+        """Release all references (:meth:`ksched.cluster.cluster.Cluster.close`)."""
         for handle in self._watches:
             handle.cancel()
         vars(self).clear()

@@ -81,7 +81,7 @@ class Store:
         self._history: dict[bytes, list[KeyValue]] = {}
         self._sorted: list[bytes] = []
         self._unsorted: list[bytes] = []
-        self._gone: set[bytes] = set()  # keys that stand in the two lists above and have no history any more
+        self._gone: set[bytes] = set()  # keys that are in the two lists above and have no history any more
         # The changes of each revision from _log_first on.
         self._log: list[tuple[KeyValue, ...]] = []
         self._log_first = 2

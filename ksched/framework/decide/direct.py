@@ -29,7 +29,7 @@ _MAX_EXAMPLES = 256
 class DirectChoice:
     """Chooses the node that :meth:`Framework.schedule` would in a pod's first attempt, without explaining it.
 
-    The caller answers for the plugins that serve only gangs.
+    It skips the plugins that declare ``only_gangs``, so for a pod of a gang the caller must do their checks.
     """
 
     def __init__(self, framework: Framework, cache: SignatureCache, check: NodeLocalCheck | None) -> None:

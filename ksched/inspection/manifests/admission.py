@@ -1,4 +1,4 @@
-"""Do to new objects in manifests what the control plane does before a pod is scheduled.
+"""Apply to new objects in manifests what the control plane does before a pod is scheduled.
 
 The API server's admission plugins run on the pod, and the rules of the volume and disruption controllers apply to
 claims, volumes and budgets. Exported objects (with a UID) keep their state.

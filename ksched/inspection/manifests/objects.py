@@ -54,7 +54,7 @@ class Manifests:
         others = self._objects.setdefault(type(obj), {})
         other = others.get(obj.key)
         if other is not None and other.metadata.uid != obj.metadata.uid:
-            # A manifest beside an export of the cluster: what would be if it were applied.
+            # A manifest overrides the exported object of the same name, as if it were applied.
             self.notes.append(f"{obj.KIND} {obj.key} is taken from the manifest, not from the cluster")
             obj = obj if other.metadata.uid else other
         elif other is not None and not obj.metadata.uid:
@@ -62,7 +62,7 @@ class Manifests:
         others[obj.key] = obj
 
     def every(self, kind: type[K]) -> list[K]:
-        """Return the objects of a kind, in the order they came."""
+        """Return the objects of a kind, in input order."""
         return [obj for obj in self._objects.get(kind, {}).values() if isinstance(obj, kind)]
 
     def get(self, kind: type[K], key: str) -> K | None:

@@ -162,7 +162,7 @@ def _newest(given: Manifests, deployment: Deployment) -> ReplicaSet | None:
 
 
 def _of_stateful_set(given: Manifests, workload: StatefulSet) -> PodToExplain:
-    """Return the pod with the first ordinal that runs nowhere, and its claims."""
+    """Return the pod with the lowest missing ordinal, and its claims."""
     number = stateful_pods.ordinals(workload).start
     while (pod := given.get(Pod, f"{workload.key}-{number}")) is not None and pod.spec.node_name:
         number += 1
@@ -183,7 +183,7 @@ def _of_stateful_set(given: Manifests, workload: StatefulSet) -> PodToExplain:
 def _claims(given: Manifests, workload: StatefulSet, number: int) -> Iterator[tuple[str, PersistentVolumeClaim]]:
     """Yield the claims that a pod waits for, by the names of their templates.
 
-    A new claim whose class does not wait for the pod has its volume before the pod is scheduled, anywhere.
+    A new claim with immediate binding gets its volume before the pod is scheduled, in any zone.
     """
     for template in workload.spec.volume_claim_templates:
         new = stateful_pods.new_claim(workload, template, number)

@@ -291,7 +291,7 @@ _LISTED = 3
 
 
 def claims_of(given: Manifests, pod: PodView) -> Iterator[PersistentVolumeClaim]:
-    """Yield the pod's claims that are there."""
+    """Yield those of the pod's claims that exist in the manifests."""
     for volume in pod.info.volumes:
         claim = given.get(PersistentVolumeClaim, f"{pod.namespace}/{claim_name(volume, pod.name)}")
         if claim is not None:

@@ -65,9 +65,11 @@ _COMPLETED: IdentityCache[PodSpec, deque[PodSpec]] = IdentityCache()
 
 
 class _Admitted(NamedTuple):
-    """The result for all pods of one spec: the completed spec, the status of a new pod, the keys of the labels that
-    are merged into the pod's selectors (``matchLabelKeys``), and annotations to add. It holds for one ``namespace``,
-    or, if that is None, for all."""
+    """The admission result that all pods of one spec share.
+
+    It has the completed spec, the status of a new pod, the keys of the labels that are merged into the pod's selectors
+    (``matchLabelKeys``), and annotations to add. It is valid in one ``namespace``, or in all if that is None.
+    """
 
     spec: PodSpec
     status: PodStatus
@@ -77,7 +79,7 @@ class _Admitted(NamedTuple):
 
 
 class _Steps(dict[type[KubeObject], list[Callable[..., Any]]]):
-    """By kind, one ``method`` of those of the ``plugins`` that handle the kind and define the method."""
+    """For each kind, the ``method`` of every plugin that handles the kind and defines it."""
 
     def __init__(self, plugins: list[Plugin], method: str) -> None:
         self._plugins = [plugin for plugin in plugins if method in vars(type(plugin))]
@@ -104,7 +106,7 @@ class Admission:
         self._specs: IdentityCache[PodSpec, _Admitted] = IdentityCache()
 
     def forget(self) -> None:
-        """Drop the cached specs: what plugins read has changed."""
+        """Drop the cached specs, after a change to an object that plugins read."""
         self._specs = IdentityCache()
 
     # -- new objects ------------------------------------------------------------------------------------------

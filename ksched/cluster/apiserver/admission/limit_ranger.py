@@ -45,14 +45,14 @@ class LimitRanger(Plugin):
 
 
 def _amounts(obj: Pod | PersistentVolumeClaim) -> list[Any]:
-    """What the ranges are about."""
+    """Return the amounts that a LimitRange constrains."""
     if isinstance(obj, PersistentVolumeClaim):
         return [obj.spec.resources]
     return [container.resources for container in (*obj.spec.containers, *obj.spec.init_containers)]
 
 
 def _filled(pod: Pod, limit_range: LimitRange) -> Pod:
-    """The pod with the range's defaults, and an annotation that tells which."""
+    """Add the range's defaults to a pod, with an annotation that lists them."""
     requests: dict[str, Quantity] = {}
     limits: dict[str, Quantity] = {}
     for item in limit_range.spec.limits:
@@ -85,7 +85,7 @@ def _filled(pod: Pod, limit_range: LimitRange) -> Pod:
 
 
 def _broken(obj: Pod | PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
-    """What the range forbids about the object."""
+    """Describe the object's violations of the range."""
     for item in limit_range.spec.limits:
         if isinstance(obj, PersistentVolumeClaim):
             if item.type == "PersistentVolumeClaim":

@@ -50,7 +50,7 @@ class Plugin:
         return obj
 
     def check(self, obj: Any, old: Any | None) -> None:
-        """Refuse an object that is valid in itself; ``old`` is None for a new one."""
+        """Reject an otherwise valid object; ``old`` is None for a new one."""
 
     def delete(self, obj: Any) -> None:
         """Refuse the deletion of an object."""

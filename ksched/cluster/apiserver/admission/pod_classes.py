@@ -17,9 +17,9 @@ _PREEMPTS = "PreemptLowerPriority"
 
 
 class Priority(Plugin):
-    """Gives pods the number and the preemption policy of their class, and refuses others.
+    """Sets a pod's priority and preemption policy from its class, and rejects conflicting values.
 
-    Traces give priorities as bare numbers, without any class. Where admission is lenient such a number counts.
+    Traces give priorities as numbers without a class. Lenient admission accepts those.
     """
 
     resources = ("pods", _PRIORITY_CLASSES)
@@ -50,7 +50,7 @@ class Priority(Plugin):
         return spec.replaced(**changes)
 
     def update(self, obj: Any, old: Any) -> Any:
-        """What a client left out stays as it is."""
+        """Keep the stored values of the fields that the client omitted."""
         if not isinstance(obj, Pod) or obj.spec is old.spec:
             return obj
         kept = {
@@ -131,7 +131,7 @@ def _other_overhead(pod: Pod) -> Exception:
 
 
 def _merged(own: tuple[Toleration, ...], added: tuple[Toleration, ...]) -> tuple[Toleration, ...]:
-    """All of both but those that another one implies."""
+    """Merge two lists of tolerations, and drop each that another one implies."""
     merged: list[Toleration] = []
     every = (*own, *added)
     for index, toleration in enumerate(every):

@@ -18,9 +18,9 @@ _IMMORTAL: Final = ("default", "kube-system", "kube-public")
 
 
 class NamespaceLifecycle(Plugin):
-    """Objects are only created in a namespace that exists and is not being deleted.
+    """Rejects objects in a namespace that does not exist or is being deleted.
 
-    Asked about every object, for its answer does not follow from a pod's spec.
+    It runs for every object, because its result cannot be cached by pod spec.
     """
 
     only_strict = True
@@ -61,7 +61,7 @@ _CLASSES = "storageclasses.storage.k8s.io"
 
 
 class PersistentVolumeClaimResize(Plugin):
-    """Only a bound claim of a class that allows it may ask for more."""
+    """Allows a claim to grow only if it is bound and its class allows expansion."""
 
     resources = ("persistentvolumeclaims",)
 

@@ -49,7 +49,7 @@ def check_quotas(quotas: list[ResourceQuota], obj: Any, old: Any | None) -> tupl
 
 
 def charge(api: ApiServer, quotas: list[ResourceQuota], obj: Any, old: Any | None, then: Then) -> None:
-    """Add the object, or what it takes more than ``old``, to the quotas' status; 403 if one refuses."""
+    """Charge the object, or its increase over ``old``, to the quotas. Raise ApiError 403 if one is exceeded."""
     try:
         changed, taken = check_quotas(quotas, obj, old)
     except ApiError as error:

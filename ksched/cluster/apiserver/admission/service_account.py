@@ -83,7 +83,7 @@ def _mounting(container: Container, mount: VolumeMount) -> Container:
 
 
 def _check_mirror(pod: Pod) -> None:
-    """A mirror pod stands for one that a kubelet runs by itself, and so has no account."""
+    """Reject a mirror pod that uses an account or secrets: it only represents a kubelet's static pod."""
     if pod.spec.service_account_name:
         raise refused(pod, "a mirror pod may not reference service accounts")
     if next(_secrets(pod.spec), None) is not None:
@@ -91,7 +91,7 @@ def _check_mirror(pod: Pod) -> None:
 
 
 def _check_secrets(pod: Pod, account: ServiceAccount) -> None:
-    """An account can be told to mount only the secrets it lists."""
+    """Reject secrets that the account does not list, if it enforces mountable secrets."""
     mountable = {secret.name for secret in account.secrets}
     for name, user in _secrets(pod.spec):
         if name not in mountable:
@@ -105,7 +105,7 @@ def _check_secrets(pod: Pod, account: ServiceAccount) -> None:
 
 
 def _secrets(spec: PodSpec) -> Iterator[tuple[str, str]]:
-    """(name, who mounts it) of the secrets in volumes and environments."""
+    """List the secrets in volumes and environments, each as (name, what refers to it)."""
     for volume in spec.volumes:
         if secret := volume.to_dict().get("secret"):
             yield secret.get("secretName", ""), "volume with "
