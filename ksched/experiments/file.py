@@ -14,12 +14,12 @@
     trace: {path: ../../traces/quickstart, replay: {mode: timestamp}}
 
 The axes ``policy``, ``trace``, ``cluster``, ``seed`` and ``kubernetes`` (versions, such as "1.36") have a built-in
-meaning, and so do ``faults``, ``traffic`` and ``autoscaling``, which are keys of the cluster; each may also be given at the
-top level as one value. Any other axis is either used by a placeholder ``${axis}``
-inside a fragment or carries ``target:`` and ``values:``, fragments that are merged into every policy, trace, cluster or
-replay, or versions of Kubernetes. ``metrics:`` lists custom
-metrics for the report, each ``module:function`` or ``path/to/file.py:function``. ``probes`` names further measures to
-record (:mod:`ksched.runs.recording.probes`), ``exports`` files that ``ksched run`` writes beside the results.
+meaning, and so do ``faults``, ``traffic`` and ``autoscaling``, which are keys of the cluster; each may also be given at
+the top level as one value. Any other axis is either used by a placeholder ``${axis}`` inside a fragment or carries
+``target:`` and ``values:``, fragments that are merged into every policy, trace, cluster or replay, or versions of
+Kubernetes. ``metrics:`` lists custom metrics for the report, each ``module:function`` or ``path/to/file.py:function``.
+``probes`` names further measures to record (:mod:`ksched.runs.recording.probes`), ``exports`` files that ``ksched run``
+writes beside the results.
 """
 
 from __future__ import annotations
