@@ -122,7 +122,8 @@ class JobPolicy(Protocol):
     One "topology" policy chooses the nodes of the jobs that the others start; alone, jobs start by priority and age.
     Its ``node_chooser(pods, size)`` receives a job's first pod, then its present ones, and its submitted size. It
     returns None to leave the job to the scores, or a function from a :class:`ksched.framework.NodeRequest` to the
-    result of its ``fit``, which is empty if the job has to wait.
+    result of its ``fit``, which is empty if the job has to wait. An "admit" policy may call both before the topology
+    policy's ``plan_jobs``, through ``plan.node_chooser``.
     """
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...

@@ -78,6 +78,7 @@ class Capacity:
         self._numbers: dict[Hashable, int] = {}
         self._constraints: list[_Constraints] = []
         self._eligible: dict[_Constraints, tuple[int, int, BoolArray]] = {}
+        self._exclusions: dict[_Constraints, tuple[tuple[int, int], str]] = {}
         self._kinds = np.zeros(16, dtype=np.intp)
         """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
         self._first_of_kind: dict[Hashable, int] = {}
@@ -86,9 +87,9 @@ class Capacity:
         self.required_labels: dict[str, Labels] = {}
         """The labels that a job policy requires of a pod's node, by uid."""
 
-    def shape_of(self, pod: PodView) -> int:
-        """Return a pod's shape."""
-        labels = self.required_labels.get(pod.uid, ())
+    def shape_of(self, pod: PodView, *, with_labels: bool = True) -> int:
+        """Return a pod's shape, by default ``with_labels`` that a job policy requires of its node."""
+        labels = self.required_labels.get(pod.uid, ()) if with_labels else ()
         is_apart = "OnePodPerNode" in self._filters and ONE_PER_NODE_LABEL in pod.labels
         by_spec = self._apart_by_spec if is_apart else self._by_spec
         shape = None if labels else by_spec.get(pod.info)
@@ -191,17 +192,33 @@ class Capacity:
             mask, rows = np.zeros(table.n, dtype=np.bool_), None
         for row in range(table.n) if rows is None else rows:
             node = table.nodes[row]
-            mask[row] = self._admits(node, self.examples[shape].spec) and has_labels(node, key[1])
+            mask[row] = self._exclusion(node, self.examples[shape].spec, key[1]) is None
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
-    def _admits(self, node: Node, spec: PodSpec) -> bool:
-        rejections = {
-            "NodeAffinity": not spec.selects(node),
-            "TaintToleration": find_untolerated(node.spec.taints, spec.tolerations, ("NoSchedule", "NoExecute")),
-            "NodeUnschedulable": node.spec.unschedulable and all(t.key and t.key != _CORDON for t in spec.tolerations),
-        }
-        return not any(rejects for plugin, rejects in rejections.items() if plugin in self._filters)
+    def _exclusion(self, node: Node, spec: PodSpec, labels: Labels) -> str | None:
+        """Return what keeps a pod off a node whatever is free there, as the predicate of a sentence about nodes."""
+        if not has_labels(node, labels):
+            return f"lacked the labels {', '.join(map('='.join, labels))} of its flavor or policy"
+        if "NodeAffinity" in self._filters and not spec.selects(node):
+            return "did not match its node selector or affinity"
+        is_cordoned = node.spec.unschedulable and all(t.key and t.key != _CORDON for t in spec.tolerations)
+        if "NodeUnschedulable" in self._filters and is_cordoned:
+            return "were cordoned"
+        taint = find_untolerated(node.spec.taints, spec.tolerations, ("NoSchedule", "NoExecute"))
+        if "TaintToleration" in self._filters and taint is not None:
+            return f"had the untolerated taint {taint.key}{f'={taint.value}' if taint.value else ''}:{taint.effect}"
+        return None
+
+    def exclusions(self, shape: int, labels: Labels = ()) -> str:
+        """Explain which nodes a shape may not use if it also needs ``labels``; "" if it may use all."""
+        spec, labels, table = self.examples[shape].spec, labels or self._constraints[shape][1], self.table
+        key, version = (self._constraints[shape][0], labels), (table.structure, table.logs[NODE].position)
+        if key not in self._exclusions or self._exclusions[key][0] != version:
+            counts = Counter(filter(None, (self._exclusion(node, spec, labels) for node in table.nodes)))
+            ordered = sorted(counts, key=lambda text: (text.startswith("lacked"), -counts[text], text))
+            self._exclusions[key] = (version, ", ".join(f"{counts[text]} node(s) {text}" for text in ordered))
+        return self._exclusions[key][1]
 
     def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
         """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
@@ -263,21 +280,23 @@ class Capacity:
             rows.append(found[shape].pop())
         return rows
 
-    def shortage(self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None) -> str:
-        """Explain why some pods do not fit."""
+    def shortage(
+        self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, labels: Labels = ()
+    ) -> str:
+        """Explain why some pods do not fit. ``labels`` are those of the nodes that the ``limits`` allow."""
         placed = len(self.fit(shapes, free, limits, True))
         shape = shapes[min(placed, len(shapes) - 1)]
         usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
+        excluded = self.exclusions(shape, labels)
         if not usable.any():
-            if labels := self._constraints[shape][1]:
-                return f"no usable node has the labels {', '.join(map('='.join, labels))} that it was admitted for"
-            return "no node matches its node selector and tolerations"
+            return f"no node is usable: {excluded}" if excluded else "no node is usable"
         short = [
             name
             for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)
             if request and (amounts.clip(0) // request).sum() < shapes.count(shape)
         ]
-        return f"{placed} of {len(shapes)} pods fit" + (f" (Insufficient {', '.join(short)})" if short else "")
+        text = f"{placed} of {len(shapes)} pods fit" + (f" (Insufficient {', '.join(short)})" if short else "")
+        return f"{text}; {excluded}" if excluded else text
 
 
 def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:

@@ -48,3 +48,7 @@ class NodeRequest:
         """Return the node rows of as many of the pods as fit with at ``most`` so many on each node, int64[nodes]."""
         limits = most if self._limits is None else np.minimum(most, self._limits)
         return self._capacity.fit(self._shapes, self._free, limits, self._vacated)
+
+
+NodeChooser = Callable[[NodeRequest], list[int]]
+"""A topology policy's choice of a node row for each pod; empty if the pods have to wait."""

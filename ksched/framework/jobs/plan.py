@@ -12,10 +12,11 @@ import numpy.typing as npt
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import Placement
-from ksched.framework.jobs.node_request import Fit
+from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.plan_source import PlanSource
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
+from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
 
@@ -52,6 +53,8 @@ class JobPlan:
         self.capacity = planner.capacity
         self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
+        self.assigned: dict[int, Sequence[int]] = {}
+        """The nodes given to :meth:`assign_nodes`, by row."""
         self.size_limits: Int64Array = jobs.gather("limit")
         if planner.store.stalled and planner.allocates:
             np.copyto(self.size_limits, self.sizes, where=jobs.stalled)
@@ -105,6 +108,10 @@ class JobPlan:
     def chosen_fit(self, row: int) -> Fit | None:
         """Return the function that fits a job's missing pods, if a topology policy chooses their nodes."""
         return self._planner.chosen_fit(self._jobs.record(row), int(self.missing(row)), self.placement(row).rows)
+
+    def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
+        """Return the result of the topology policy's method of this name; None without such a policy."""
+        return self._planner.node_chooser(pods, size)
 
     def room(self, row: int, *, empty: bool = False) -> Int64Array:
         """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
@@ -282,6 +289,17 @@ class JobPlan:
         self._planner.store.require_labels(self._jobs.record(row), by_pod, self._now)
         vars(self._jobs).pop("shape", None)  # the column is gathered again on its next use
 
+    def assign_nodes(self, row: int, nodes: Sequence[int]) -> None:
+        """Choose a job's nodes in place of the topology policy, for whichever policy starts it in this plan.
+
+        They are not used if that policy names nodes itself, or if they turn out to be full or rejected by a filter.
+
+        Args:
+            row: The job.
+            nodes: A node row for each pod, including the running ones; none while the choice is pending.
+        """
+        self.assigned[row] = nodes
+
     # -- time and state -------------------------------------------------------------------------------------
 
     def wake_at(self, time_s: float) -> None:
@@ -319,8 +337,14 @@ class JobPlan:
 
     # -- fitting --------------------------------------------------------------------------------------------
 
-    def _start(self, row: int, size: int | None, among: npt.ArrayLike | None, victims: IntArray) -> str | None:
+    def _start(
+        self, row: int, size: int | None, among: npt.ArrayLike | None, victims: IntArray, is_assigned: bool = False
+    ) -> str | None:
         """Plan a job and return None, or return why not: "" for lack of capacity."""
+        if among is None and (assigned := self.assigned.get(row)) and size in (None, len(assigned)):
+            counts = np.bincount(assigned, minlength=len(self._vacated))
+            if self._start(row, len(assigned), counts, _NO_ROWS, True) is None:
+                return None
         job, limit = self._jobs.record(row), self.size_limits.item(row)
         if limit < job.min_size:
             return "it is held, stalled or incomplete: see plan.waiting"
@@ -353,7 +377,7 @@ class JobPlan:
         if kept is not present:
             vacated[[node for node in present.rows if node >= 0]] = True
         stopped = (other for other, change in self.changes.items() if change.stops and other != row)
-        chosen_fit = self._planner.chosen_fit(job, least - len(kept.rows), kept.rows)
+        chosen_fit = None if is_assigned else self._planner.chosen_fit(job, least - len(kept.rows), kept.rows)
         found = self._planner.place(
             job,
             job.shapes_at(most)[len(kept.rows) :],

@@ -9,9 +9,10 @@ from collections.abc import Hashable, Iterable, Sequence
 from typing import Protocol
 
 from ksched.framework.jobs.capacity import Capacity, Placement
-from ksched.framework.jobs.node_request import Fit
+from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.preempt.budgets import DisruptionBudgets
+from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.node_columns import Interner
 
@@ -38,6 +39,8 @@ class PlanSource(Protocol):
     def free(self) -> tuple[Int64Array, BoolArray]: ...
 
     def domains(self, job: Job) -> Sequence[BoolArray | None]: ...
+
+    def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None: ...
 
     def chosen_fit(self, job: Job, least: int, placed: Sequence[int]) -> Fit | None: ...
 

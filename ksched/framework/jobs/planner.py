@@ -11,7 +11,7 @@ import numpy as np
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.jobs.capacity import Capacity, Placement, count_on_devices
-from ksched.framework.jobs.node_request import Fit, NodeRequest
+from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
@@ -22,7 +22,7 @@ from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES, job_stage
 from ksched.framework.status import Status
 from ksched.objects import PodDisruptionBudget
-from ksched.tables import NodeView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.node_columns import Interner
 
@@ -131,11 +131,14 @@ class Planner:
             return (None,)
         return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in found.values()]
 
+    def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
+        """Ask the topology policy, if there is one, how it chooses the nodes of such pods."""
+        choose: NodeChooser | None = self._topology and call_plugin(self._topology, "node_chooser", pods, size)
+        return choose
+
     def chosen_fit(self, job: Job, least: int, placed: Sequence[int]) -> Fit | None:
         """Return the topology policy's replacement for ``capacity.fit``, if it chooses the nodes of this job."""
-        choose = self._topology and call_plugin(
-            self._topology, "node_chooser", [job.template, *job.pods.values()], len(job.shapes)
-        )
+        choose = self._topology and self.node_chooser([job.template, *job.pods.values()], len(job.shapes))
         if choose is None:
             return None
         return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []

@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
 from ksched_plugins.shares.flavors import assign_flavors
-from ksched_plugins.shares.quota import Amounts, ClusterQueue, Workload
-from ksched_plugins.shares.reclaim import Target, short_of, targets
+from ksched_plugins.shares.kueue_topology import Seat, TopologyAssignments, topology_flavors
+from ksched_plugins.shares.quota import Amounts, ClusterQueue, Flavor, Workload
+from ksched_plugins.shares.reclaim import Target, restore, short_of, targets
 
 _MAX_PREEMPTIONS = 3
 """Maximum preemptions per job until demand changes.
@@ -34,8 +36,9 @@ class _Waiting(NamedTuple):
 class _Line:
     """The workloads that wait in one queue: ``untried`` since quota became free, and ``parked``."""
 
-    def __init__(self, queue: ClusterQueue) -> None:
+    def __init__(self, queue: ClusterQueue, node_demand: Callable[[Workload], Hashable]) -> None:
         self.queue = queue
+        self._node_demand = node_demand
         self.untried: list[_Waiting] = []
         self.parked: list[_Waiting] = []
         self.hopeless: set[object] = set()
@@ -51,11 +54,15 @@ class _Line:
             self.parked.clear()
             self.hopeless.clear()
             self._retry_due = False
-        while self.untried and self.untried[0].shape in self.hopeless:
+        while self.untried and self.hopeless and self.head_shape() in self.hopeless:
             self.park()
         if not self.untried or (self.queue.strict and self.parked and self.parked[0] < self.untried[0]):
             return None
         return self.untried[0].workload
+
+    def head_shape(self) -> Hashable:
+        """Return all that decides whether the head workload fits."""
+        return (self.untried[0].shape, self._node_demand(self.untried[0].workload))
 
     def park(self) -> None:
         """Park the head workload until quota is released."""
@@ -78,6 +85,10 @@ class _Head(NamedTuple):
     targets: Sequence[Target] = ()
     wants_held_quota: bool = False
     """Whether others hold quota it could use."""
+    seats: Sequence[Seat] = ()
+    """Its nodes in a flavor with a topology: the free ones, those without its targets, or those of an empty cluster."""
+    is_deferred: bool = False
+    """Whether it is to be considered again, because an earlier head of this cycle took what it was going to use."""
 
     @property
     def borrows(self) -> bool:
@@ -92,10 +103,15 @@ class _Head(NamedTuple):
 
 
 class Admission:
-    """Admits workloads to queues. ``strategies`` are those of fair sharing, None without it."""
+    """Admits workloads to queues. ``strategies`` are those of fair sharing, None without it.
+
+    Attributes:
+        topology: If set, workloads get the quota of a flavor with a topology only together with nodes.
+    """
 
     def __init__(self, queues: Iterable[ClusterQueue], strategies: Sequence[Strategy] | None = None) -> None:
-        self._lines = {queue.name: _Line(queue) for queue in queues}
+        self.topology: TopologyAssignments | None = None
+        self._lines = {queue.name: _Line(queue, self._node_demand) for queue in queues}
         self._strategies = strategies
         self._admitted = 0
         self._preemptions: Counter[int] = Counter()
@@ -149,25 +165,28 @@ class Admission:
         """Evaluate the head of every queue and return whether anything changed."""
         heads = [self._evaluate(line, one) for line in self._lines.values() if (one := line.first()) is not None]
         goes_on = False
-        chosen: set[str] = set()
-        reserved: list[tuple[ClusterQueue, Amounts]] = []
-        for head in self._in_order(heads):
+        chosen: dict[str, Target] = {}
+        reserved: list[tuple[ClusterQueue, Amounts, Sequence[Seat]]] = []
+        for nominated in self._in_order(heads):
+            head = self._revised(nominated, chosen)
             queue, workload = head.line.queue, head.workload
-            names = {target.workload.name for target in head.targets}
-            if names & chosen or (head.fits and not queue.fits(workload.requests)):
+            names = {target.workload.name: target for target in head.targets}
+            if names.keys() & chosen or (head.fits and not queue.fits(workload.requests)):
                 continue  # another took the quota or the victims; the next cycle retries
             chosen |= names
             if head.fits:
                 head.line.untried.pop(0)
+                if self.topology is not None:
+                    self.topology.assign(workload, head.seats)
                 self.admit(queue, workload)
                 admitted.append(workload)
                 goes_on = True
                 continue
-            if head.targets or (head.wants_held_quota and queue.reclaim != "Any"):
-                reserved.append((queue, _reserved(queue, head)))
-                queue.add(reserved[-1][1])
-            if not head.targets:
-                head.line.hopeless.add(head.line.untried[0].shape)
+            if head.targets or (head.wants_held_quota and (head.is_deferred or queue.reclaim != "Any")):
+                reserved.append((queue, _reserved(queue, head), head.seats))
+                self._reserve(*reserved[-1], 1)
+            if not (head.targets or head.is_deferred):
+                head.line.hopeless.add(head.line.head_shape())
                 head.line.park()
                 goes_on = True
             # A workload awaiting evictions stays at its queue's head, so that no other takes the freed quota.
@@ -178,19 +197,69 @@ class Admission:
                 for target in new:
                     target.workload.evicted = True
                 goes_on = True
-        for queue, kept in reserved:
-            queue.add(kept, -1)
+        for reservation in reserved:
+            self._reserve(*reservation, -1)
         return goes_on
 
-    def _evaluate(self, line: _Line, workload: Workload) -> _Head:
-        queue = line.queue
-        assign_flavors(queue, workload, self._targets)
-        if queue.fits(workload.requests):
-            return _Head(line, workload, True)
-        found = self._targets(queue, workload)
-        return _Head(line, workload, False, found or (), found is not None)
+    def _reserve(self, queue: ClusterQueue, quota: Amounts, seats: Sequence[Seat], sign: int) -> None:
+        queue.add(quota, sign)
+        if self.topology is not None:
+            self.topology.occupy(seats, sign)
 
-    def _targets(self, queue: ClusterQueue, workload: Workload) -> list[Target] | None:
+    def _node_demand(self, workload: Workload) -> Hashable:
+        return None if self.topology is None else self.topology.demand(workload)
+
+    def _evaluate(self, line: _Line, workload: Workload) -> _Head:
+        """Choose flavors by quota. If those have no nodes for it even by preemption, go on to the next ones."""
+        assign_flavors(line.queue, workload, self._targets)
+        first = head = self._in_its_flavors(line, workload)
+        flavors, requests, tried = dict(workload.flavors), workload.requests, set[Flavor]()
+        while self.topology is not None and not (head.fits or head.targets):
+            tried |= topology_flavors(workload)
+            assign_flavors(line.queue, workload, self._targets, tried)
+            if topology_flavors(workload) <= tried:
+                workload.flavors, workload.requests = flavors, requests
+                return first
+            head = self._in_its_flavors(line, workload)
+        return head
+
+    def _in_its_flavors(self, line: _Line, workload: Workload) -> _Head:
+        queue, topology = line.queue, self.topology
+        if topology is None or not topology_flavors(workload):
+            if queue.fits(workload.requests):
+                return _Head(line, workload, True)
+            found = self._targets(queue, workload)
+            return _Head(line, workload, False, found or (), found is not None)
+        if queue.fits(workload.requests) and (seats := topology.find(workload)) is not None:
+            return _Head(line, workload, True, seats=seats)
+        if (seats := topology.find(workload, empty=True)) is None:
+            return _Head(line, workload, False)
+        found = self._targets(queue, workload, lambda: topology.find(workload) is not None)
+        if found:
+            with _without(found):
+                seats = topology.find(workload) or ()
+        return _Head(line, workload, False, found or (), found is not None, seats)
+
+    def _revised(self, head: _Head, preempted: dict[str, Target]) -> _Head:
+        """Choose other nodes and targets in the same flavors, if earlier heads of the cycle took those of this one."""
+        line, workload, topology = head.line, head.workload, self.topology
+        if topology is None or not head.seats or not (head.fits or head.targets):
+            return head
+        if head.fits:
+            seats = head.seats if topology.are_free(head.seats) else topology.find(workload)
+            if seats is not None:
+                return head._replace(seats=seats)
+        with _without(list(preempted.values())):
+            if head.targets and not any(target.workload.name in preempted for target in head.targets):
+                with _without(head.targets):
+                    if line.queue.fits(workload.requests) and topology.are_free(head.seats):
+                        return head
+            head = self._in_its_flavors(line, workload)
+        return head._replace(fits=False, wants_held_quota=head.fits or head.wants_held_quota, is_deferred=True)
+
+    def _targets(
+        self, queue: ClusterQueue, workload: Workload, fits_nodes: Callable[[], bool] | None = None
+    ) -> list[Target] | None:
         """Return the workloads to preempt for one that does not fit, or None if it may not preempt."""
         needed = short_of(queue, workload)
         while_borrowing = queue.borrows_while_reclaiming or (self._strategies is not None and queue.reclaim != "Never")
@@ -198,10 +267,12 @@ class Admission:
             amount = workload.requests[resource]
             if amount > queue.most(resource) or not (while_borrowing or amount <= queue.quota(resource).nominal):
                 return None
+        if fits_nodes is not None:  # a resource with free quota may still be taken on the nodes
+            needed = frozenset(resource for resource, amount in workload.requests.items() if amount)
         if self._strategies is not None:
-            found = fair_targets(queue, workload, needed, self._strategies)
+            found = fair_targets(queue, workload, needed, self._strategies, fits_nodes or _always)
         else:
-            found = targets(queue, workload, needed)
+            found = targets(queue, workload, needed, fits_nodes or _always)
         if self._preemptions[workload.created] >= _MAX_PREEMPTIONS and not all(one.workload.evicted for one in found):
             return None
         return found
@@ -218,6 +289,19 @@ class Admission:
             head = min(left, key=_by_share)
             left.remove(head)
             yield head
+
+
+def _always() -> bool:
+    return True
+
+
+@contextmanager
+def _without(preempted: Sequence[Target]) -> Iterator[None]:
+    """Release the quota and nodes of some workloads temporarily."""
+    for target in preempted:
+        target.queue.release(target.workload)
+    yield
+    restore(preempted)
 
 
 def _by_share(head: _Head) -> tuple[object, ...]:

@@ -5,7 +5,7 @@ Upstream: pkg/scheduler/preemption/fairsharing of kubernetes-sigs/kueue, for coh
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Literal
 
 from ksched_plugins.shares.quota import ClusterQueue, Workload
@@ -17,15 +17,21 @@ _ByQueue = dict[ClusterQueue, list[Workload]]
 
 
 def fair_targets(
-    queue: ClusterQueue, workload: Workload, needed: Collection[str], strategies: Sequence[Strategy]
+    queue: ClusterQueue,
+    workload: Workload,
+    needed: Collection[str],
+    strategies: Sequence[Strategy],
+    fits_nodes: Callable[[], bool] = lambda: True,
 ) -> list[Target]:
-    """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
-    lacks."""
+    """Return the workloads to preempt for ``workload``, [] if that would not help.
+
+    ``needed`` are the resources it lacks. ``fits_nodes`` tests whether it has nodes without the released workloads.
+    """
     candidates = _candidates(queue, workload, needed)
 
     def fits() -> bool:
         with queue.having(workload.requests, -1):
-            return queue.fits(workload.requests)
+            return queue.fits(workload.requests) and fits_nodes()
 
     with queue.having(workload.requests):
         return take_targets(_offered(queue, candidates, needed, strategies), fits)

@@ -6,11 +6,11 @@ Upstream: pkg/scheduler/flavorassigner and preemption/preemption_oracle.go of ku
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from enum import IntEnum
 from typing import NamedTuple
 
-from ksched.objects import PodSpec, find_untolerated
+from ksched.objects import PODS, PodSpec, find_untolerated
 from ksched.objects.machinery.selectors import term_matches
 from ksched_plugins.shares.quota import ClusterQueue, Flavor, FlavorGroup, PodSet, Workload
 from ksched_plugins.shares.reclaim import Target
@@ -62,6 +62,27 @@ def pod_set_of(queue: ClusterQueue, requests: Mapping[str, int], spec: PodSpec |
     return PodSet(tuple(amounts), tuple(flavors))
 
 
+def topology_mismatch(queue: ClusterQueue, flavor: Flavor, asks: bool) -> str | None:
+    """Return why a pod that ``asks`` for a topology, or does not, cannot use a flavor; None if it can.
+
+    If all flavors of the queue have a topology, it is implied. If none has, the request does not concern the queue.
+    """
+    if flavor.has_topology == asks or len({one.has_topology for group in queue.groups for one in group.flavors}) == 1:
+        return None
+    if asks:
+        return f"the pod asks for a topology, and the ResourceFlavor {flavor.name} has no topologyName"
+    return f"the ResourceFlavor {flavor.name} has a topologyName and others do not, so it needs a topology annotation"
+
+
+def with_topology(queue: ClusterQueue, pod_set: PodSet, asks: bool) -> PodSet:
+    """Narrow the flavors of a pod by :func:`topology_mismatch`. Any flavor may provide a quota for the pods' number."""
+    usable = (
+        tuple(one for one in flavors if (asks and requests == ((PODS, 1),)) or not topology_mismatch(queue, one, asks))
+        for requests, flavors in zip(pod_set.requests, pod_set.flavors, strict=True)
+    )
+    return pod_set._replace(flavors=tuple(usable))
+
+
 def unusable_group(queue: ClusterQueue, pod_set: PodSet) -> FlavorGroup | None:
     """Return a resource group that the pods need and of which they can use no flavor."""
     for requests, flavors in zip(pod_set.requests, pod_set.flavors, strict=True):
@@ -76,17 +97,21 @@ def on_node(pod_set: PodSet, labels: Mapping[str, str]) -> PodSet:
     return pod_set._replace(flavors=tuple(new or old for new, old in zip(matching, pod_set.flavors, strict=True)))
 
 
-def assign_flavors(queue: ClusterQueue, workload: Workload, find_targets: FindTargets) -> None:
+def assign_flavors(
+    queue: ClusterQueue, workload: Workload, find_targets: FindTargets, skipped: Container[Flavor] = ()
+) -> None:
     """Choose a flavor for each pod set and resource group of a pending workload, and update its ``requests``.
 
-    Where no flavor can meet the requests, the first one is chosen.
+    Where no flavor can meet the requests, the first one is chosen. ``skipped`` ones are chosen only where
+    there is no other.
     """
     if all(len(flavors) == 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors):
         return
     total: Counter[str] = Counter()
     for pod_set, count in workload.pod_sets.items():
         chosen = []
-        for requests, flavors in zip(pod_set.requests, pod_set.flavors, strict=True):
+        for requests, usable in zip(pod_set.requests, pod_set.flavors, strict=True):
+            flavors = tuple(one for one in usable if one not in skipped) or usable
             best, best_rank = flavors[0], _rank(queue, _Fit(_Mode.NO_FIT))
             for flavor in flavors if len(flavors) > 1 else ():
                 amounts = {(key := flavor.key(name)): total[key] + count * amount for name, amount in requests}

@@ -2,56 +2,33 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from contextlib import nullcontext
 from itertools import chain
 
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.workloads import Workloads
-from ksched.objects import Job, StatefulSet
+from ksched.objects import Job
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import on_node, pod_set_of
+from ksched_plugins.shares.kueue_job import KueueJob
 from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
-from ksched_plugins.shares.quota import ClusterQueue, PodSet, Workload
+from ksched_plugins.shares.kueue_topology import TopologyAssignments
+from ksched_plugins.shares.quota import PodSet, Workload
 
 _OWNER_PATIENCE_S = 5
 """How long a pod waits for its owner to be seen, which may name a queue."""
-_NO_REQUESTS = PodSet((), ())
-
-
-@dataclass(eq=False)
-class _Job:
-    """A workload and its pods, by uid, each with the id of its row in the job table."""
-
-    key: Key
-    queue: ClusterQueue
-    workload: Workload
-    pods: dict[str, int] = field(default_factory=dict)
-    is_admitted: bool = False
-    min_pods: int = 1
-    """It is not considered for admission with fewer pods."""
-    owner: Job | StatefulSet | None = None
-    """If set, the workload holds quota for ``size`` pods of the set ``owned``, however many exist."""
-    size: int = 0
-    owned: PodSet = _NO_REQUESTS
-    pod_sets: dict[str, PodSet] = field(default_factory=dict)
-    """By uid, unless it has an owner."""
-
-    @property
-    def has_quota(self) -> bool:
-        """Whether its pods may run."""
-        return self.is_admitted and not self.workload.evicted
 
 
 class Kueue:
     """Workloads start when their queue has quota for all of their pods; idle quota is lent, and reclaimed.
 
-    Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, flavors, cohorts, preemption, fair sharing
+    Source: Kueue (kubernetes-sigs/kueue): ClusterQueues, flavors, cohorts, preemption, fair sharing, topology
     Claimed: tenants get what they are entitled to, and what others leave idle
     Use: filter: [Kueue], args: {Kueue: {quotaCheckStrategy: IgnoreUndeclared, localQueues: {"*": all}, clusterQueues:
         {all: {resourceGroups: [{flavors: [{resources: [{name: cpu, nominalQuota: 64}]}]}]}}}}
@@ -71,21 +48,25 @@ class Kueue:
         from_manifests = objects.cluster_queues.keys() - args.cluster_queues.keys()
         self._queues = cluster_queues(objects.cluster_queues, shared, objects.flavors, from_manifests)
         self._has_node_labels = any(flavor.labels for flavor in objects.flavors.values())
+        self._preempts = any({queue.within_queue, queue.reclaim} != {"Never"} for queue in self._queues.values())
         self._nodes: NodeTable | None = None
         self._submissions = Submissions(args, objects, self._queues)
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
-        self._jobs: dict[str, _Job] = {}
+        self._jobs: dict[str, KueueJob] = {}
         """By the name of the workload."""
-        self._job_of: dict[str, _Job] = {}
+        self._awaits_topology = objects.has_topology
+        """Whether the first plan has yet to show if there is a topology policy."""
+        self._topology: TopologyAssignments | None = None
+        self._job_of: dict[str, KueueJob] = {}
         """By uid of the pod."""
         self._of_row: dict[int, dict[str, None]] = {}
         """The uids in ``_job_of``, by the id of their row."""
         self._gone: dict[str, None] = {}
         """The uids of pods that are gone, and whose quota has yet to be released or passed on."""
-        self._open: dict[Key, _Job] = {}
+        self._open: dict[Key, KueueJob] = {}
         """The jobs that are not admitted: new pods join them."""
-        self._of_owner: dict[str | None, _Job] = {}
+        self._of_owner: dict[str | None, KueueJob] = {}
         """The latest job of each owner, by its uid."""
         self._undecided: set[int] = set()
         """The ids of rows whose obstacle may be removed by a change to another object."""
@@ -108,6 +89,9 @@ class Kueue:
         """Hold each job at the number of its pods that have quota, and suspend those whose quota is reclaimed."""
         self._now_s, self._nodes = plan.now_s, plan.capacity.table
         granted, reasons = plan.memory("pods with quota"), plan.memory("reason", -1)
+        if self._awaits_topology:
+            self._topology = self._admission.topology = TopologyAssignments.of(plan, self._jobs, self._queues.values())
+            self._awaits_topology, self._submissions.uses_topology = False, self._topology is not None
         self._release(jobs)
         rows = jobs.changed.tolist() + self._follow_owners(plan, jobs)
         if self._undecided:
@@ -116,9 +100,13 @@ class Kueue:
         self._charge_running(jobs, rows)
         for row in rows:
             self._submit(jobs, row)
+        rows += self._follow_nodes(plan, jobs, rows)
         while self._changed:
             self._changed = False
             rows += self._admit(plan, jobs)
+            rows += self._follow_nodes(plan, jobs, [])
+        if self._topology is not None:
+            rows += self._topology.apply()
         for row in dict.fromkeys(rows):
             problems = [self._problem(plan, jobs, row, pod) for pod in jobs.members(row)]
             granted[row] = problems.count(None)
@@ -130,6 +118,8 @@ class Kueue:
             plan.warn(self._submissions.warnings.popitem()[0])
         if self._submissions.topology_request and not plan.has_domains:
             plan.warn(f"{self._submissions.topology_request} has no effect without the plugin TopologyAware")
+        elif self._submissions.topology_request and self._topology is None and self._preempts:
+            plan.warn("preemption frees quota, but no topology domain: give the ResourceFlavors a topologyName")
         limited, texts = granted < jobs.max_size, list(self._reasons)
         for reason in np.unique(reasons[limited]).astype(int).tolist():
             held = limited & (reasons == reason)
@@ -169,7 +159,7 @@ class Kueue:
             stopped.remove(old)
             job = self._job_of[old]
             job.pod_sets[pod.uid] = job.pod_sets.pop(old)
-            self._track(job, pod.uid, row_id)
+            self._track(job, pod, row_id)
             self._untrack(job, old)
         return stopped
 
@@ -181,7 +171,7 @@ class Kueue:
             job = self._of_owner.get(uid)
             if job is None or job.workload.evicted:
                 continue
-            rows += _rows(jobs, job)
+            rows += job.rows(jobs)
             if not size:
                 self._drop(job)
             elif job.is_admitted and size > job.size:
@@ -193,7 +183,7 @@ class Kueue:
 
     def _charge_running(self, jobs: JobTable, rows: list[int]) -> None:
         """Charge the pods that had a node before this scheduler saw them."""
-        charged: dict[_Job, None] = {}
+        charged: dict[KueueJob, None] = {}
         for row in rows:
             for pod in jobs.members(row) if jobs.running[row] else ():
                 if not pod.spec.node_name or pod.uid in self._job_of or WORKLOAD_ANNOTATION in pod.annotations:
@@ -227,20 +217,20 @@ class Kueue:
     def _awaits_owner(self, jobs: JobTable, row: int, pod: PodView) -> bool:
         return self._submissions.unknown_owner(pod) is not None and self._now_s < _end_of_patience(jobs, row)
 
-    def _join(self, pod: PodView, row_id: int, submission: Submission) -> _Job:
+    def _join(self, pod: PodView, row_id: int, submission: Submission) -> KueueJob:
         """Add a pod to the workload of its owner, or else to the pending workload of its job."""
         if submission.owner is None:
             job = self._open.get(submission.key)
         elif (job := self._of_owner.get(submission.owner.metadata.uid)) is not None and job.workload.evicted:
             job = None
         job = job or self._create(pod, submission)
-        self._track(job, pod.uid, row_id)
+        self._track(job, pod, row_id)
         if job.owner is None:
             job.pod_sets[pod.uid] = self._pod_set(pod, job)
             self._resize(job, job.pod_sets[pod.uid], 1)
         return job
 
-    def _create(self, pod: PodView, submission: Submission) -> _Job:
+    def _create(self, pod: PodView, submission: Submission) -> KueueJob:
         key, queue, priority, _, owner, min_pods = submission
         assert queue is not None
         if key not in self._created:
@@ -251,7 +241,7 @@ class Kueue:
             self._additions += 1
             name, min_pods = f"{name}+{self._additions}", 1
         workload = Workload(name, {}, priority, self._created[key])
-        job = self._open[key] = self._jobs[name] = _Job(key, queue, workload, min_pods=min_pods)
+        job = self._open[key] = self._jobs[name] = KueueJob(key, queue, workload, min_pods=min_pods)
         if owner is not None:
             job.owner, job.min_pods = owner, 0
             job.owned = self._pod_set(pod, job)
@@ -259,28 +249,35 @@ class Kueue:
             self._resize(job, job.owned, size_of(owner))
         return job
 
-    def _track(self, job: _Job, uid: str, row_id: int) -> None:
-        job.pods[uid], self._job_of[uid] = row_id, job
-        self._of_row.setdefault(row_id, {})[uid] = None
+    def _track(self, job: KueueJob, pod: PodView, row_id: int) -> None:
+        job.pods[pod.uid], job.views[pod.uid], self._job_of[pod.uid] = row_id, pod, job
+        self._of_row.setdefault(row_id, {})[pod.uid] = None
+        self._touch(job)
 
-    def _untrack(self, job: _Job, uid: str) -> None:
+    def _touch(self, job: KueueJob) -> None:
+        if self._topology is not None:
+            self._topology.touch(job)
+
+    def _untrack(self, job: KueueJob, uid: str) -> None:
         row_id = job.pods.pop(uid)
-        del self._job_of[uid], self._of_row[row_id][uid]
+        del self._job_of[uid], self._of_row[row_id][uid], job.views[uid]
+        self._touch(job)
         self._gone.pop(uid, None)
         if not self._of_row[row_id]:
             del self._of_row[row_id]
 
-    def _leave(self, job: _Job, uid: str) -> None:
+    def _leave(self, job: KueueJob, uid: str) -> None:
         self._untrack(job, uid)
         if job.owner is None:
             self._resize(job, job.pod_sets.pop(uid), -1)
         if not job.pods and (job.owner is None or job.workload.evicted):
             self._drop(job)
 
-    def _drop(self, job: _Job) -> None:
+    def _drop(self, job: KueueJob) -> None:
         for uid in list(job.pods):
             self._untrack(job, uid)
         del self._jobs[job.workload.name]
+        self._touch(job)
         if job.owner is not None and self._of_owner.get(job.owner.metadata.uid) is job:
             del self._of_owner[job.owner.metadata.uid]
         if not job.workload.evicted and self._open.get(job.key, job) is job:
@@ -293,10 +290,11 @@ class Kueue:
             self._admission.remove(job.queue, job.workload)
             del self._open[job.key]
 
-    def _resize(self, job: _Job, pod_set: PodSet, pods: int) -> None:
+    def _resize(self, job: KueueJob, pod_set: PodSet, pods: int) -> None:
         """Add the requests of some pods to a workload, or subtract them if ``pods`` is negative."""
         self._changed = True
         job.size += pods
+        self._touch(job)
         requests = job.workload.resize(pod_set, pods)
         if job.is_admitted:
             job.queue.add(requests, pods)
@@ -306,33 +304,54 @@ class Kueue:
             if job.size >= job.min_pods:
                 self._admission.add(job.queue, job.workload)
 
-    def _stop(self, plan: JobPlan, jobs: JobTable, job: _Job, reason: str, preemptor: int | None = None) -> None:
+    def _stop(self, plan: JobPlan, jobs: JobTable, job: KueueJob, reason: str, preemptor: int | None = None) -> None:
         """Stop an evicted workload. A Job is suspended, so that its pods do not count toward its backoffLimit."""
         if job.owner is not None and not job.pods:
             self._drop(job)
         elif isinstance(job.owner, Job):
             self._submissions.set_suspended(job.owner, True)
         else:
-            plan.suspend(_rows(jobs, job), reason, preemptor=preemptor)
+            plan.suspend(job.rows(jobs), reason, preemptor=preemptor)
             for uid in [uid for uid in job.pods if uid in self._gone]:  # it was migrating
                 self._leave(job, uid)
 
+    def _follow_nodes(self, plan: JobPlan, jobs: JobTable, rows: list[int]) -> list[int]:
+        """Update the topology assignments, and return the rows of workloads that lost theirs and wait anew."""
+        if self._topology is None:
+            return []
+        for uid in (uid for row in rows for uid in self._of_row.get(jobs.id.item(row), ())):
+            self._topology.touch(self._job_of[uid])
+        changed: list[int] = []
+        while lost := self._topology.update(plan, jobs):
+            for job in lost:
+                job.workload.evicted, own = True, job.rows(jobs)
+                self._stop(plan, jobs, job, "the nodes assigned to it are no longer free")
+                for row in own:
+                    self._submit(jobs, row)
+                changed += own
+        if self._topology.has_more_capacity():
+            self._changed = True
+            for queue in self._queues.values():
+                self._admission.released(queue)
+        return changed
+
     def _admit(self, plan: JobPlan, jobs: JobTable) -> list[int]:
         """Run admission, and return the rows whose quota has changed."""
-        admitted, preempting = self._admission.run()
+        with nullcontext() if self._topology is None else self._topology.following_quota():
+            admitted, preempting = self._admission.run()
         changed: list[int] = []
         for job in (self._jobs[workload.name] for workload in admitted):
             job.is_admitted = True
             del self._open[job.key]
-            changed += _rows(jobs, job)
+            changed += job.rows(jobs)
         for job, targets in [(self._jobs[name], targets) for name, targets in preempting.items()]:
             for target in targets:
                 if job.is_admitted:  # it got quota in a later cycle
                     target.workload.evicted, self._changed = False, True
                 else:
                     victim = self._jobs[target.workload.name]
-                    preemptor = next(iter(_rows(jobs, job)), None)
-                    changed += _rows(jobs, victim)
+                    preemptor = next(iter(job.rows(jobs)), None)
+                    changed += victim.rows(jobs)
                     reason = f"preempted for the quota of {job.workload.name} ({target.reason})"
                     self._stop(plan, jobs, victim, reason, preemptor)
         for row in changed:
@@ -342,7 +361,7 @@ class Kueue:
 
     # -- quotas ---------------------------------------------------------------------------------------------
 
-    def _pod_set(self, pod: PodView, job: _Job) -> PodSet:
+    def _pod_set(self, pod: PodView, job: KueueJob) -> PodSet:
         """Return a pod's requests and usable flavors. A pod that has a node can use only the flavors of that node."""
         pod_set, nodes = self._submissions.pod_set(pod, job.queue), self._nodes
         if not all(pod_set.flavors):  # it runs already, although no flavor suits it
@@ -386,23 +405,21 @@ class Kueue:
             return self._obstacle(plan, jobs, row, pod)
         if not job.is_admitted and job.size < job.min_pods:
             return f"waiting for all {job.min_pods} pods of its pod group"
+        topology = None if job.workload.evicted else self._topology
         if job.has_quota:
-            return None
-        short = [r for r, amount in job.workload.requests.items() if amount > job.queue.available(r)]
-        if not short:
-            return f"ClusterQueue {job.queue.name}: others come first"
-        return f"ClusterQueue {job.queue.name} has too little free quota of {resource_names(short)}"
+            return None if topology is None else topology.pod_obstacle(job, pod)
+        if topology is not None and (obstacle := topology.lasting_obstacle(job)):
+            plan.warn(f"jobs cannot start: {obstacle}")
+            return obstacle
+        if short := [r for r, amount in job.workload.requests.items() if amount > job.queue.available(r)]:
+            return f"ClusterQueue {job.queue.name} has too little free quota of {resource_names(short)}"
+        return (topology and topology.present_obstacle(job)) or f"ClusterQueue {job.queue.name}: others come first"
 
 
 def _name_of(key: Key) -> str:
     """Return the workload's name, with its namespace unless that is the default one."""
     namespace, name = key
     return name if namespace == DEFAULT_NAMESPACE else f"{namespace}/{name}"
-
-
-def _rows(jobs: JobTable, job: _Job) -> list[int]:
-    rows: list[int] = jobs.rows_of(sorted(set(job.pods.values()))).tolist()
-    return rows
 
 
 def _end_of_patience(jobs: JobTable, row: int) -> float:

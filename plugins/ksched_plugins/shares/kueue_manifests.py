@@ -138,8 +138,10 @@ class KueueObjects:
                 given = _spec(FlavorSpec, *self._flavors[name])
                 tolerations, taints = given.tolerations, given.node_taints
                 taints_left = [one for one in taints if find_untolerated([one], tolerations, (one.effect or "",))]
-                self.flavors[name] = Flavor(name, given.node_labels, taints_left)
-                self.has_topology |= given.topology_name is not None
+                self.flavors[name] = Flavor(
+                    name, given.node_labels, taints_left, has_topology=bool(given.topology_name)
+                )
+                self.has_topology |= bool(given.topology_name)
                 if tolerations:
                     self.warnings.append(
                         f"the tolerations of the ResourceFlavor {name} are not added to pods: if its nodes have such "

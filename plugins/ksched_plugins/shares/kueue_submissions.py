@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -23,11 +24,12 @@ from ksched.objects.machinery.meta import LabelSelector, condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import WORKLOAD_ANNOTATION
 from ksched.tables import Memo, PodView, SpecInfo
-from ksched_plugins.shares.flavors import mismatch, pod_set_of, unusable_group
+from ksched_plugins.shares.flavors import mismatch, pod_set_of, topology_mismatch, unusable_group, with_topology
 from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, requests_of
 from ksched_plugins.shares.owners import owner_of
 from ksched_plugins.shares.quota import ClusterQueue, PodSet
+from ksched_plugins.topology.constraints import KEYS
 
 Key = tuple[str, str]
 """The namespace and name of a workload."""
@@ -60,13 +62,15 @@ class Submissions:
         self.warnings = dict.fromkeys(objects.warnings)
         self.topology_request = "a ResourceFlavor's topologyName" if objects.has_topology else None
         """Something that asks for a topology, once one was seen."""
+        self.uses_topology = False
+        """Whether a flavor has a topologyName, and there is a policy that places pods by it."""
         self._args = args
         self._objects = objects
         self._queues = queues
         self._owners: dict[tuple[str, str, str], KubeObject] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._workloads: Workloads | None = None
-        self._pod_sets: dict[str, Memo[SpecInfo, PodSet]] = {name: Memo() for name in queues}
+        self._pod_sets: dict[tuple[str, bool], Memo[SpecInfo, PodSet]] = defaultdict(Memo)
         self._selectors = {
             name: LabelSelectorMatcher(LabelSelector.model_validate(spec.namespace_selector))
             for name, spec in objects.cluster_queues.items()
@@ -137,10 +141,12 @@ class Submissions:
 
     def pod_set(self, pod: PodView, queue: ClusterQueue) -> PodSet:
         """Return what a pod requests of a queue, and the flavors that it can use."""
-        known = self._pod_sets[queue.name]
+        asks = self.uses_topology and _asks_for_topology(pod)
+        known = self._pod_sets[queue.name, asks]
         found = known.get(pod.info)
         if found is None:
-            found = known[pod.info] = pod_set_of(queue, requests_of(pod) | {PODS: 1}, pod.spec)
+            found = pod_set_of(queue, requests_of(pod) | {PODS: 1}, pod.spec)
+            found = known[pod.info] = with_topology(queue, found, asks) if self.uses_topology else found
         return found
 
     def _queue_name(self, namespace: str, labels: Mapping[str, str]) -> str | None:
@@ -217,7 +223,10 @@ class Submissions:
         if self._objects.cluster_queues[queue.name].stop_policy != "None":
             yield f"ClusterQueue {queue.name} is stopped (stopPolicy)"
         if (group := unusable_group(queue, self.pod_set(pod, queue))) is not None:
-            reasons = "; ".join(str(mismatch(flavor, pod.spec)) for flavor in group.flavors)
+            asks = _asks_for_topology(pod)
+            reasons = "; ".join(
+                str(mismatch(one, pod.spec) or topology_mismatch(queue, one, asks)) for one in group.flavors
+            )
             yield f"no flavor of ClusterQueue {queue.name} suits the pod: {reasons}"
         if self._args.quota_check_strategy == "BlockUndeclared":
             undeclared = [name for name in requests_of(pod) if all(name not in one.resources for one in queue.groups)]
@@ -250,6 +259,10 @@ def size_of(owner: Job | StatefulSet | None) -> int:
     parallelism = 1 if owner.spec.parallelism is None else owner.spec.parallelism
     completions = parallelism if owner.spec.completions is None else owner.spec.completions
     return max(min(parallelism, completions - (owner.status.succeeded or 0)), 0)
+
+
+def _asks_for_topology(pod: PodView) -> bool:
+    return any(key in pod.annotations or key in pod.labels for key in KEYS)
 
 
 def _key_of(owner: KubeObject) -> Key:

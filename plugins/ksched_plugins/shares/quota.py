@@ -43,6 +43,8 @@ class Flavor:
     taints: Sequence[Taint] = ()
     is_distinct: bool = True
     """Whether its quota is counted apart from that of other flavors."""
+    has_topology: bool = False
+    """Whether it has a ``topologyName``: a workload gets its quota only together with nodes."""
 
     def key(self, resource: str) -> str:
         """Return the name under which a resource of this flavor is counted."""
@@ -128,6 +130,8 @@ class ClusterQueue:
     usage: Counter[str] = field(default_factory=Counter)
     groups: Sequence[FlavorGroup] = ()
     fungibility: Fungibility = field(default_factory=Fungibility)
+    on_charge: Callable[[Workload, int], None] | None = None
+    """Called with 1 when a workload is admitted and with -1 when it is released, also in a dry run."""
 
     def __post_init__(self) -> None:
         if self.cohort is not None:
@@ -142,11 +146,15 @@ class ClusterQueue:
         """Charge a workload to the quota."""
         self.workloads[workload.name] = workload
         self.add(workload.requests)
+        if self.on_charge is not None:
+            self.on_charge(workload, 1)
 
     def release(self, workload: Workload) -> None:
         """Release a workload's quota."""
         del self.workloads[workload.name]
         self.add(workload.requests, -1)
+        if self.on_charge is not None:
+            self.on_charge(workload, -1)
 
     def add(self, requests: Amounts, sign: int = 1) -> None:
         """Add requests to the usage, or subtract them."""

@@ -62,9 +62,17 @@ def eviction_order(workload: Workload) -> tuple[bool, int, int, str]:
     return (not workload.evicted, workload.priority, -workload.admitted, workload.name)
 
 
-def targets(queue: ClusterQueue, workload: Workload, needed: Collection[str]) -> list[Target]:
-    """Return the workloads to preempt for ``workload``, [] if that would not help; ``needed`` are the resources it
-    lacks."""
+def targets(
+    queue: ClusterQueue, workload: Workload, needed: Collection[str], fits_nodes: Callable[[], bool] = lambda: True
+) -> list[Target]:
+    """Return the workloads to preempt for ``workload``, [] if that would not help.
+
+    ``needed`` are the resources it lacks. ``fits_nodes`` tests whether it has nodes without the released workloads.
+    """
+
+    def fits(borrowing: bool) -> bool:
+        return queue.fits(workload.requests, borrowing=borrowing) and fits_nodes()
+
     candidates, would_borrow = _candidates(queue, workload, needed), queue.borrows_for(workload.requests)
     below = all(queue.used(resource) < queue.quota(resource).nominal for resource in needed)
     if all(one.queue is queue for one in candidates) or (not queue.borrows_while_reclaiming and not below):
@@ -77,7 +85,7 @@ def targets(queue: ClusterQueue, workload: Workload, needed: Collection[str]) ->
         allowed = [one for one in candidates if not (borrowing and would_borrow and one.reason is Reason.RECLAIM)]
         # Lazy, because a candidate's queue may have stopped borrowing by its turn.
         offered = (one for one in allowed if one.queue is queue or not one.queue.is_within_nominal(needed))
-        if chosen := take_targets(offered, partial(queue.fits, workload.requests, borrowing=borrowing)):
+        if chosen := take_targets(offered, partial(fits, borrowing)):
             return chosen
     return []
 

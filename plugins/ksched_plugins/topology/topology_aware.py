@@ -12,6 +12,7 @@ from pydantic import Field, PositiveInt, model_validator
 from ksched.errors import InputError
 from ksched.framework import JobPlan, JobTable, NodeRequest
 from ksched.framework.configure.input_files import InputFile
+from ksched.objects import Node
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.node_labels import topology_label
 from ksched.tables import NodeView, PodView
@@ -111,15 +112,15 @@ class TopologyAware:
                 self._parse(one.asked)
         except ValueError as error:
             raise InputError(str(error)) from None
+        self._choosers: dict[Constraint, Callable[[NodeRequest], list[int]]] = {}
+        """One for each constraint, so that callers can tell which jobs ask for the same."""
+        self._nodes: list[Node] = []
         self._labels: list[list[str]] = []
         self._hierarchy = Hierarchy([[]], [])
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        """Follow the nodes' labels, and hold the jobs whose constraint cannot be met even in an empty cluster."""
-        keys = [topology_label(level, nodes.label_keys) for level in self.topology_levels]
-        labels = [nodes.names.tolist(), *(nodes.label(key).tolist() for key in keys)]
-        if labels != self._labels:
-            self._labels, self._hierarchy = labels, Hierarchy(labels[1:], labels[0])
+        """Hold the jobs whose constraint cannot be met even in an empty cluster."""
+        self._follow(nodes)
         held = plan.memory("held")
         for row in np.union1d(jobs.changed, held.nonzero()[0]).tolist():
             problem = None if jobs.running[row] else self._problem(plan, jobs, row)
@@ -128,11 +129,20 @@ class TopologyAware:
                 plan.hold(row, problem)
                 plan.warn(f"jobs cannot start: {problem}")
 
+    def _follow(self, nodes: NodeView) -> None:
+        """Rebuild the hierarchy if the nodes or their labels have changed."""
+        if (objects := nodes.objects) != self._nodes:
+            keys = [topology_label(level, nodes.label_keys) for level in self.topology_levels]
+            self._nodes, labels = objects, [nodes.names.tolist(), *(nodes.label(key).tolist() for key in keys)]
+            if labels != self._labels:
+                self._labels, self._hierarchy = labels, Hierarchy(labels[1:], labels[0])
+
     def _problem(self, plan: JobPlan, jobs: JobTable, row: int) -> str | None:
         pods, least = jobs.members(row), jobs.min_size.item(row)
         if len(pods) < least or (asked := self._asked([jobs.pod(row), *pods], jobs.pods.item(row))) is None:
             return None
-        if pods[0].gang is None and pods[0].owner:
+        is_part = pods[0].gang is None and row in plan.assigned  # of a workload that is placed as a whole
+        if pods[0].gang is None and pods[0].owner and not is_part:
             plan.warn("pods with topology annotations that are not a gang are placed one by one")
         if f"{POD_SET}group-name" in pods[0].annotations:
             plan.warn(f"{POD_SET}group-name has no effect: make the pods of the group one gang")
@@ -140,14 +150,22 @@ class TopologyAware:
             constraint = self._parse(asked)
         except ValueError as error:
             return str(error)
-        if any(pod.requests != pods[0].requests for pod in pods):
+        if is_part or any(pod.requests != pods[0].requests for pod in pods):
             return None
-        empty = Assignment(self._hierarchy, plan.room(row, empty=True), constraint)
+        room = plan.room(row, empty=True)
+        empty = Assignment(self._hierarchy, room, constraint)
         if len(pods) // empty.unit * empty.unit < least:
             return f"its number of pods is not a multiple of its slice size, {empty.unit}"
-        if constraint.kind == "required" and empty.capacity < least:
-            return f"no {self.topology_levels[constraint.level]} could hold all its pods, even if it were empty"
-        return None
+        unlabelled = np.count_nonzero(room[self._hierarchy.of_node[0] < 0])
+        if empty.capacity >= least or not (constraint.kind == "required" or (unlabelled and room.sum() >= least)):
+            return None
+        shape = jobs.shape.item(row)
+        lacking = unlabelled and f"{unlabelled} node(s) lacked a label of the levels {', '.join(self.topology_levels)}"
+        excluded = ", ".join(filter(None, (plan.capacity.exclusions(shape), lacking or "")))
+        if excluded and np.count_nonzero(plan.capacity.eligible(shape)) == unlabelled:
+            return f"no node is usable: {excluded}"
+        level = self.topology_levels[constraint.level] if constraint.kind == "required" else "set of domains"
+        return f"no {level} could hold all its pods, even if it were empty" + (f"; {excluded}" if excluded else "")
 
     def _asked(self, pods: Sequence[PodView], size: int) -> _Asked | None:
         """Return a job's annotations, or what stands for them; None for a single pod without any."""
@@ -165,14 +183,17 @@ class TopologyAware:
 
     def node_chooser(self, pods: Sequence[PodView], size: int) -> Callable[[NodeRequest], list[int]] | None:
         """Return the function that chooses a job's nodes, or None to leave a single pod to the scores."""
-        asked = self._asked(pods, size)
+        if (asked := self._asked(pods, size)) is None:
+            return None
         try:
-            return None if asked is None else partial(self._choose, self._parse(asked))
+            constraint = self._parse(asked)
         except ValueError:
             return lambda request: []
+        return self._choosers.setdefault(constraint, partial(self._choose, constraint))
 
     def _choose(self, constraint: Constraint, request: NodeRequest) -> list[int]:
         """Choose nodes, near the job's running pods if it has any."""
+        self._follow(request.nodes)
         hierarchy, placed, room = self._hierarchy, request.placed, request.room
         if not placed:
             return self._choose_within(constraint, request, room)
