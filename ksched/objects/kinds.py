@@ -58,9 +58,12 @@ def declare(kind: Kind[Any]) -> None:
     DECLARED[kind.model] = kind
 
 
-def violations(obj: K, old: K | None = None) -> FieldErrors:
-    """Return all validation errors of a defaulted object, as an update of ``old`` if given."""
-    kind = DECLARED[type(obj)]
+def violations(obj: K, old: K | None = None, kind: Kind[K] | None = None) -> FieldErrors:
+    """Return all validation errors of a defaulted object, as an update of ``old`` if given.
+
+    ``kind`` replaces the declaration of its kind.
+    """
+    kind = kind or DECLARED[type(obj)]
     errors = FieldErrors()
     if old is None:
         _check_new(errors, kind, obj)

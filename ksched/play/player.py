@@ -15,13 +15,15 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
-from ksched.objects import KubeObject, ManifestWarning, Node
+from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
 from ksched.play.record import HistoryRecorder, Record, Request
 from ksched.play.remarks import (
+    dropped_tolerances,
+    excess_loads,
     inactive_autoscalers,
     invalid_loads,
     missing_configuration,
@@ -110,9 +112,12 @@ def _play(file: Play, cell: Cell) -> Record:
     HistoryRecorder(cluster, record)
     _await_registration(cluster)
     last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {(type(node), node.key): node for node in nodes}
+    overloads: list[str] = []
     for step in others:
         cluster.run(step.at_ns)
+        overloads += excess_loads(cluster, MEMORY)
         _apply_step(cluster, step, last_applied)
+        overloads += excess_loads(cluster, MEMORY)
         if step.at_ns:
             record.marks.append((step.at_ns, step.title()))
     cluster.run(file.span_ns)
@@ -128,6 +133,8 @@ def _play(file: Play, cell: Cell) -> Record:
         *never_ending(cluster),
         *unavailable_metrics(applied),
         *invalid_loads(applied),
+        *dict.fromkeys([*overloads, *excess_loads(cluster, MEMORY), *excess_loads(cluster, CPU)]),
+        *dict.fromkeys(dropped_tolerances(cluster, applied)),
         *inactive_autoscalers(cluster),
     ):
         warnings.warn(f"{file.path}: {warning}", ManifestWarning, stacklevel=3)

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ksched.cluster.controllers.apps.scaling import LOAD
+from ksched.cluster.controllers.apps.scaling import LOAD, load_limit
 from ksched.cluster.kubelet.execution.behavior import CONTAINERS, behavior_of
-from ksched.objects import KubeObject, Node
-from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.framework.kubernetes.version import known_versions
+from ksched.objects import Deployment, KubeObject, Node, ReplicaSet, StatefulSet
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, without_tolerance
 from ksched.objects.ignored import ignored_fields
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.resources import EPHEMERAL_STORAGE, allocatable_amounts, pod_requests
+from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, allocatable_amounts, pod_requests
 from ksched.objects.wellknown import RUNNING
 from ksched.play.picture import clock
 from ksched.play.record import Record
@@ -20,6 +21,11 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 
 _NO_RESOURCE_METRIC = ("FailedGetResourceMetric", "FailedGetContainerResourceMetric")
+_BEYOND_LIMIT = {
+    CPU: "With fewer, the rest is throttled and not measured: raise the limit or the number of replicas",
+    MEMORY: "With fewer, real containers would be OOM-killed, whereas a load only sets the metrics: raise the limit or "
+    f"the number of replicas, or give the usage in {CONTAINERS} to model the kills",
+}
 _REFERENCES = dict.fromkeys(("configMap", "configMapRef", "configMapKeyRef"), "ConfigMap") | dict.fromkeys(
     ("secret", "secretRef", "secretKeyRef"), "Secret"
 )
@@ -94,6 +100,33 @@ def unavailable_metrics(applied: Iterable[KubeObject]) -> Iterator[str]:
                     f"HorizontalPodAutoscaler {obj.name} never scales down, because metrics of type {metric.type} are "
                     "not modelled: keep only Resource and ContainerResource metrics"
                 )
+
+
+def dropped_tolerances(cluster: AssembledCluster, applied: Iterable[KubeObject]) -> Iterator[str]:
+    """Warn of HorizontalPodAutoscalers whose tolerance the api-server of this version drops."""
+    for obj in () if cluster.api.features.hpa_configurable_tolerance else applied:
+        if isinstance(obj, HorizontalPodAutoscaler) and without_tolerance(obj) is not obj:
+            first = next(one.name for one in known_versions() if one.features.hpa_configurable_tolerance)
+            yield (
+                f"HorizontalPodAutoscaler {obj.name}: tolerance is dropped and the default of 10% applies, because "
+                f'the feature gate HPAConfigurableTolerance is off: write kubernetes: "{first}" or later'
+            )
+
+
+def excess_loads(cluster: AssembledCluster, resource: str) -> Iterator[str]:
+    """Warn of workloads whose load is at present more than the limits of their replicas allow."""
+    kinds: tuple[Any, ...] = (Deployment, StatefulSet, ReplicaSet)
+    for obj in (obj for kind in kinds for obj in cluster.objects(kind).values() if obj.metadata.controller is None):
+        try:
+            load = Quantity.parse(obj.metadata.annotations[LOAD + resource]).milli_value()
+        except (KeyError, ValueError):
+            continue
+        limit = load_limit(obj.spec.template.spec, resource)
+        if limit and obj.spec.replicas and load > limit * obj.spec.replicas:
+            yield (
+                f"{obj.KIND} {obj.name}: {LOAD}{resource} needs {-(-load // limit)} replicas to stay within their "
+                f"{resource} limit. {_BEYOND_LIMIT[resource]}"
+            )
 
 
 def invalid_loads(applied: Iterable[KubeObject]) -> Iterator[str]:

@@ -26,6 +26,7 @@ from ksched.cluster.apiserver.deletion import (
     ready_to_remove,
 )
 from ksched.cluster.apiserver.errors import ApiError, Then
+from ksched.cluster.apiserver.gates import gated
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.outages import Outages
 from ksched.cluster.apiserver.registry import RESOURCES, Lookup, Names, Resource, Resources
@@ -78,6 +79,7 @@ class ApiServer:
         self.etcd: Etcd = etcd if load is None else load.timed(etcd)
         self.clock = clock
         self.config = config or ApiServerConfig()
+        self.features = features
         self.streams = streams
         self.sizes = Sizes()
         self.outages = Outages(kernel)
@@ -106,6 +108,8 @@ class ApiServer:
             self._serve(Resource(kind))
 
     def _serve(self, resource: Resource) -> None:
+        if (kind := gated(resource.kind, self.features)) is not resource.kind:
+            resource = Resource(kind)
         self._resources[resource.kind.model] = resource
         cacher = self._cachers[resource.name] = Cacher(self.kernel, resource.kind)
         self.lookup.add(resource, cacher)

@@ -17,9 +17,9 @@ from ksched.objects.validation.field_errors import FieldErrors
 from ksched.objects.validation.pod_updates import check_ephemeral_update, check_resize
 
 
-def check(obj: KubeObject, old: KubeObject | None = None) -> None:
+def check(obj: KubeObject, old: KubeObject | None = None, kind: Kind[Any] | None = None) -> None:
     """Validate a new object, or one that is to replace ``old``. Raises ApiError 422."""
-    if violated := violations(obj, old):
+    if violated := violations(obj, old, kind):
         raise errors.invalid(DECLARED[type(obj)].qualified_name, obj.name, violated)
 
 
@@ -164,7 +164,7 @@ def updated(kind: Kind[Any], current: Any, wanted: Any) -> Any:
     if kind.changed(kind.generation, current, wanted):
         wanted = wanted.replaced(metadata=wanted.metadata.replaced(generation=(old.generation or 0) + 1))
     if content_changed or any(getattr(wanted.metadata, name) != getattr(old, name) for name in _ALL_BUT_MANAGERS):
-        check(wanted, current)
+        check(wanted, current, kind)
     if ready_to_remove(wanted) and not ready_to_remove(current):
         return Remove(wanted)
     return current if wanted == current else wanted

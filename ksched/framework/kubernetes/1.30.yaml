@@ -58,6 +58,10 @@ features:
   binding_failures_back_off: false
   nominated_node_name_for_expectation: false
   pod_groups: false
+  hpa_pod_level_requests: false
+  hpa_configurable_tolerance: false
+  hpa_scale_to_zero: false
+  hpa_generation: false
   texts:
     untolerated_taint: "node(s) had untolerated taint {{{key}: {value}}}"
     volume_node_affinity: "node(s) had volume node affinity conflict"

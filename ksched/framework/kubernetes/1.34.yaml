@@ -29,5 +29,6 @@ features:
   sidecar_host_ports: true
   errors_keep_backoff: true
   match_label_keys_in_spread_selector: true
+  hpa_pod_level_requests: true
   texts:
     untolerated_taint: "node(s) had untolerated taint(s)"

@@ -1,5 +1,6 @@
 # What changed in v1.37, read from its source: free storage capacity is scored (KEP-4049, kubernetes/kubernetes#138497);
-# a pod that preempts others is told so (#140180); NodeName runs before NodeUnschedulable.
+# a pod that preempts others is told so (#140180); NodeName runs before NodeUnschedulable; HPAScaleToZero and
+# HPAGeneration are on.
 plugins:
   - {name: SchedulingGates}
   - {name: PrioritySort}
@@ -25,6 +26,8 @@ not_yet:
   VolumeBinding: []
 features:
   storage_capacity_scoring: true
+  hpa_scale_to_zero: true
+  hpa_generation: true
   texts:
     pod_group_scheduled: PodGroupInitiallyScheduled
     preempting: "preemption: found a potential placement for pod on node {node}, preempting {victims} victims"

@@ -33,7 +33,7 @@ class Texts(Options):
 
 
 class Features(Options):
-    """Version-dependent behaviour of the scheduler and the api-server.
+    """Version-dependent behaviour of the scheduler, the api-server and the controllers.
 
     Named after upstream's feature gate where there is one.
     """
@@ -79,6 +79,14 @@ class Features(Options):
         description="A pod whose binding takes time is nominated to its node; binding it clears every nomination"
     )
     pod_groups: bool = Field(description="PodGroups are API objects and are scheduled as a unit (GangScheduling)")
+    hpa_pod_level_requests: bool = Field(
+        False, description="An autoscaler measures utilization against the requests of the pod (PodLevelResources)"
+    )
+    hpa_configurable_tolerance: bool = Field(False, description="An autoscaler's scaling rules may have a tolerance")
+    hpa_scale_to_zero: bool = Field(False, description="An autoscaler's minReplicas may be 0")
+    hpa_generation: bool = Field(
+        False, description="Autoscalers have a generation, and a new or edited one is synced at once"
+    )
     texts: Texts
 
     @property

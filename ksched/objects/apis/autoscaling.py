@@ -136,6 +136,18 @@ def _rules_defaults(rules: ScalingRules, policies: tuple[ScalingPolicy, ...]) ->
     return rules if "policies" in rules.model_fields_set else rules.replaced(policies=policies)
 
 
+def without_tolerance(autoscaler: HorizontalPodAutoscaler) -> HorizontalPodAutoscaler:
+    """Drop the tolerances of the scaling rules; return the same object if it has none."""
+    behavior = autoscaler.spec.behavior
+    if behavior is None:
+        return autoscaler
+    given = {"scale_up": behavior.scale_up, "scale_down": behavior.scale_down}
+    kept = {key: one.replaced(tolerance=None) for key, one in given.items() if one and one.tolerance is not None}
+    return (
+        autoscaler.replaced(spec=autoscaler.spec.replaced(behavior=behavior.replaced(**kept))) if kept else autoscaler
+    )
+
+
 def cpu_utilization(percent: int) -> MetricSpec:
     """Build the metric of autoscaling/v1: CPU usage as a percentage of requests."""
     target = MetricTarget(type="Utilization", average_utilization=percent)

@@ -25,11 +25,11 @@ _FIELDS: Final = ("object", "external", "pods", "resource", "containerResource")
 """The source fields of a metric, in upstream's order."""
 
 
-def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -> None:
-    """Validate the spec of an autoscaler."""
+def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler, fewest: int = 1) -> None:
+    """Validate the spec of an autoscaler. ``fewest`` is the lowest valid ``minReplicas``."""
     spec = autoscaler.spec
     least, most = spec.min_replicas, spec.max_replicas or 0
-    errors.at_least("spec.minReplicas", least, 1)
+    errors.at_least("spec.minReplicas", least, fewest)
     errors.present("spec.maxReplicas", most, "must be set and greater than 0")
     errors.at_least("spec.maxReplicas", most or None, 1)
     if least is not None and most < least:
@@ -37,6 +37,9 @@ def check_autoscaler(errors: FieldErrors, autoscaler: HorizontalPodAutoscaler) -
     _check_reference(errors, "spec.scaleTargetRef", spec.scale_target_ref)
     for index, metric in enumerate(spec.metrics):
         _check_metric(errors, f"spec.metrics[{index}]", metric)
+    if least == 0 and not any(metric.type in ("Object", "External") for metric in spec.metrics):
+        problem = "must specify at least one Object or External metric to support scaling to zero replicas"
+        errors.forbidden("spec.metrics", problem)
     if spec.behavior is not None:
         _check_scaling(errors, "spec.behavior.scaleUp", spec.behavior.scale_up)
         _check_scaling(errors, "spec.behavior.scaleDown", spec.behavior.scale_down)

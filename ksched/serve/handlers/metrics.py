@@ -132,7 +132,7 @@ def _requested(pod: Pod) -> Usage:
 
 
 def _put_load(workload: Any, pods: Sequence[Pod], found: Mapping[str, tuple[Pod, Usage]], measure: UsageSource) -> None:
-    """Spread a workload's load evenly over the containers of its pods in ``found``."""
+    """Spread a workload's load over the containers of its pods in ``found``."""
     selects = LabelSelectorMatcher(workload.spec.selector).matches
     mine = [pod for pod in pods if pod.namespace == workload.namespace and selects(pod.metadata.labels)]
     for resource in _RESOURCES:

@@ -21,6 +21,7 @@ from ksched.cluster.apiserver.admission.plugin import AdmissionContext, ObjectSo
 from ksched.cluster.apiserver.admission.pod_classes import Priority, RuntimeClasses
 from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle, PersistentVolumeClaimResize, ReplicaLimit
 from ksched.cluster.apiserver.admission.service_account import ServiceAccounts
+from ksched.cluster.apiserver.gates import gated
 from ksched.cluster.apiserver.pod_resources import gated_since, initial_status
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.cluster.apiserver.subresources import Assignment
@@ -101,6 +102,7 @@ class Admission:
         self._update, self._check, self._delete = (_Steps(plugins, method) for method in ("update", "check", "delete"))
         self.reads = frozenset(name for plugin in plugins for name in plugin.reads)
         """The resources whose changes call for :meth:`forget`."""
+        self._features = features
         self._merging = features.merged_label_keys
         self._merged: IdentityCache[PodSpec, dict[tuple[str | None, ...], PodSpec]] = IdentityCache()
         self._specs: IdentityCache[PodSpec, _Admitted] = IdentityCache()
@@ -150,10 +152,10 @@ class Admission:
             new = create(new)
         if new.metadata.name != metadata.name:
             new = default(new.replaced(metadata=new.metadata.replaced(name=metadata.name)))
-        prepare = DECLARED[type(obj)].prepare
-        if prepare is not None:
-            new = prepare(new)
-        check(new)
+        kind = gated(DECLARED[type(obj)], self._features)
+        if kind.prepare is not None:
+            new = kind.prepare(new)
+        check(new, None, kind)
         for refuse in self._check[type(obj)]:
             refuse(new, None)
         return new

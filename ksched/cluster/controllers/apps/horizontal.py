@@ -6,6 +6,7 @@ Only resource metrics are available, as in a cluster without a custom metrics ad
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.registry import resource_name
@@ -28,7 +29,7 @@ from ksched.objects.wellknown import PENDING
 from ksched.sim.kernel import MINUTE, SECOND
 
 PERIOD = 15 * SECOND
-"""Sync period, and delay of the first sync."""
+"""Sync period, and delay of the first sync without the feature ``hpa_generation``."""
 _CPU_INITIALIZATION = 5 * MINUTE
 """Until this age, the CPU usage of a pod that is not ready is ignored."""
 _INITIAL_READINESS = 30 * SECOND
@@ -73,14 +74,16 @@ class HorizontalPodAutoscalerController(Controller):
         self._histories: dict[str, History] = {}
         self._selectors: dict[str, LabelSelectorMatcher] = {}
         """The selector of each autoscaler's target at its last sync."""
-        self._autoscalers.follow(self._changed, self._deleted)
+        self._features = context.client.api.features
+        self._autoscalers.add_handler(partial(self._changed, None), self._changed, self._deleted)
 
     def _deleted(self, autoscaler: HorizontalPodAutoscaler) -> None:
         self._histories.pop(autoscaler.key, None)
         self._selectors.pop(autoscaler.key, None)
 
-    def _changed(self, autoscaler: HorizontalPodAutoscaler) -> None:
-        self.queue.add_after(autoscaler.key, PERIOD)
+    def _changed(self, old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler) -> None:
+        is_edited = old is None or old.metadata.generation != new.metadata.generation
+        self.queue.add_after(new.key, 0 if is_edited and self._features.hpa_generation else PERIOD)
 
     def sync(self, key: str) -> Steps:
         """Scale the workload if needed and update the status."""
@@ -109,6 +112,8 @@ class HorizontalPodAutoscalerController(Controller):
         builder.condition("AbleToScale", "True", "SucceededGetScale", message)
         current = target.spec.replicas or 0
         builder.change(current_replicas=current)
+        if self._features.hpa_generation:
+            builder.change(observed_generation=autoscaler.metadata.generation)
         try:
             decision = self._decide(autoscaler, target, builder)
         except NoMetricError as problem:
@@ -194,9 +199,12 @@ class HorizontalPodAutoscalerController(Controller):
             names = " ".join(sorted([autoscaler.key, *rivals]))
             raise NoMetricError("AmbiguousSelector", f"pods are controlled by multiple HPAs: [{names}]")
         found, errors = [], []
+        request = partial(_request, has_pod_level=self._features.hpa_pod_level_requests)
         for metric in autoscaler.spec.metrics:
             try:
-                found.append(_proposal(autoscaler, metric, target, pods, current, self._usage, self._counts_unready))
+                found.append(
+                    _proposal(autoscaler, metric, target, pods, current, self._usage, self._counts_unready, request)
+                )
             except NoMetricError as problem:
                 errors.append(problem)
                 found.append(_UNAVAILABLE)
@@ -249,6 +257,7 @@ def _proposal(
     current: int,
     measure: UsageSource,
     counts_unready: Callable[[Pod, str], bool],
+    request: Callable[[Pod, str, str | None, str], int],
 ) -> Proposal:
     source = metric.resource or metric.container_resource
     if source is None:
@@ -291,7 +300,7 @@ def _proposal(
         )
         description = f"{name} resource"
     else:
-        requests = {pod.metadata.uid or "": _request(pod, name, container, failed) for pod in pods}
+        requests = {pod.metadata.uid or "": request(pod, name, container, failed) for pod in pods}
         percent = source.target.average_utilization or 0
         if not any(requests[uid] for uid in usage):
             message = f"failed to get {name} utilization: no metrics returned matched known pods"
@@ -312,10 +321,10 @@ def _has_running_container(pod: Pod) -> bool:
     return any(one.state is not None and one.state.running is not None for one in pod.status.container_statuses)
 
 
-def _request(pod: Pod, resource: str, only: str | None, reason: str) -> int:
+def _request(pod: Pod, resource: str, only: str | None, reason: str, *, has_pod_level: bool) -> int:
     """Return the request of ``only`` one container, else of the pod or of its containers and sidecars; milli-units."""
     spec, prefix = pod.spec, f"failed to get {resource} utilization"
-    if only is None and spec.resources is not None and spec.resources.requests:
+    if has_pod_level and only is None and spec.resources is not None and spec.resources.requests:
         if resource not in pod_requests(spec):
             raise NoMetricError(reason, f"{prefix}: missing pod-level request for {resource} in Pod {pod.name}")
         return pod_requests(spec)[resource] * (1 if resource == CPU else 1000)

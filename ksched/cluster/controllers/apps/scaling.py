@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ksched.cluster.controllers.common.pods import is_active, ready_since
 from ksched.objects.apis.autoscaling import ScalingBehavior, ScalingPolicy, ScalingRules
-from ksched.objects.core.pod import Pod
+from ksched.objects.core.pod import Pod, PodSpec
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.resources import CPU
@@ -207,8 +207,8 @@ def usage_of(
             for pod in (*ready.values(), *unready)
             if (measured := {name: used[resource] for name, used in source(pod, {}).items() if resource in used})
         } or None
-    idle = {pod.metadata.uid or "": _split(0, pod) for pod in unready}
-    loads = {uid: _split(load // len(ready), pod) for uid, pod in ready.items()}
+    idle = {pod.metadata.uid or "": _split(0, pod, resource) for pod in unready}
+    loads = {uid: _split(load // len(ready), pod, resource) for uid, pod in ready.items()}
     if resource == CPU:  # limits and the node's capacity throttle it
         loads |= {
             uid: {name: used[CPU] for name, used in throttled.items()}
@@ -218,7 +218,37 @@ def usage_of(
     return idle | loads
 
 
-def _split(total: int, pod: Pod) -> dict[str, int]:
-    """Divide ``total`` evenly among the pod's containers, preserving the sum."""
-    containers = pod.spec.containers
-    return {container.name or "": (total + index) // len(containers) for index, container in enumerate(containers)}
+def load_limit(spec: PodSpec, resource: str) -> int | None:
+    """Return the most load that a pod's limits allow in milli-units; None if there is no limit."""
+    limits = [one.resources.limits.get(resource) for one in spec.containers]
+    own = None if spec.resources is None else spec.resources.limits.get(resource)
+    bounds = [] if own is None else [own.milli_value()]
+    if None not in limits:
+        bounds.append(sum(limit.milli_value() for limit in limits if limit is not None))
+    return min(bounds, default=None)
+
+
+def _split(total: int, pod: Pod, resource: str) -> dict[str, int]:
+    """Divide ``total`` among a pod's containers by their requests, or evenly if one has none, preserving the sum.
+
+    What exceeds the limit of one container goes to the others, for as long as one is below its limit.
+    """
+    resources = {one.name or "": one.resources for one in pod.spec.containers}
+    limits = {name: one.limits[resource].milli_value() for name, one in resources.items() if resource in one.limits}
+    weights = {
+        name: one.requests[resource].milli_value() for name, one in resources.items() if resource in one.requests
+    }
+    if len(weights) < len(resources) or not all(weights.values()):
+        weights = dict.fromkeys(resources, 1)
+    shares: dict[str, int] = {}
+    while True:
+        left, whole = total, sum(weights.values())
+        for name, weight in weights.items():
+            shares[name] = left * weight // whole
+            left, whole = left - shares[name], whole - weight
+        full = [name for name in weights if shares[name] > limits.get(name, total)]
+        if len(full) in (0, len(weights)):
+            return shares
+        for name in full:
+            shares[name], total = limits[name], total - limits[name]
+            del weights[name]
