@@ -529,6 +529,21 @@ def kueue_flavors(s, rng):
             job.forbidden_nodes += ("spot0", "spot1")
 
 
+@feature(0.45, needs="kueue")
+def kueue_topology(s, rng):
+    """All flavors have a topology, so quota comes with nodes. Ample quota leaves only the nodes to preempt for."""
+    if not s.has("required_rack", "preferred_rack"):
+        s.enable("TopologyAware", levels=["rack", "node"])
+    args = s.policy["args"]["Kueue"]
+    flavors = args.setdefault("manifests", [_kueue_object("ResourceFlavor", "default", {})])
+    for flavor in flavors:
+        flavor["spec"]["topologyName"] = "racks"
+    if not s.has("kueue_flavors") and rng.random() < 0.5:
+        for spec in args["clusterQueues"].values():
+            spec["resourceGroups"] = [{"flavors": [{"resources": [{"name": "cpu", "nominalQuota": 1000}]}]}]
+        s.quotas = {}
+
+
 @feature(0.4, needs="kueue")
 def kueue_manifests(s, rng):
     """The queues come as Kueue's objects, with LocalQueues that lead to them and a Cohort."""

@@ -289,7 +289,13 @@ class Capacity:
         usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
         excluded = self.exclusions(shape, labels)
         if not usable.any():
-            return f"no node is usable: {excluded}" if excluded else "no node is usable"
+            return (
+                f"no node is usable: {excluded}"
+                if excluded
+                else "no node is usable"
+                if self.table.n
+                else "there is no node"
+            )
         short = [
             name
             for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)

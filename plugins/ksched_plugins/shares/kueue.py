@@ -409,7 +409,7 @@ class Kueue:
         if job.has_quota:
             return None if topology is None else topology.pod_obstacle(job, pod)
         if topology is not None and (obstacle := topology.lasting_obstacle(job)):
-            plan.warn(f"jobs cannot start: {obstacle}")
+            plan.warn(f"jobs get no quota, and cause no scale-up: {obstacle}")
             return obstacle
         if short := [r for r, amount in job.workload.requests.items() if amount > job.queue.available(r)]:
             return f"ClusterQueue {job.queue.name} has too little free quota of {resource_names(short)}"

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 import yaml
 
 from ksched.cluster.controllers.apps.scaling import History, Tolerance, replicas_for
+from ksched.errors import InputError
 from ksched.objects import ManifestWarning
-from ksched.objects.apis.autoscaling import ScalingBehavior
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler, ScalingBehavior
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from tests.unit.features.autoscaling.scenarios import played
@@ -24,18 +27,26 @@ def metric(name="cpu", only=None):
     return {"type": "ContainerResource", "containerResource": source | {"container": only}}
 
 
-def replicas(folder, usage, *metrics, autoscalers=1, span="20s", target="web", group="apps", load=None, **spec):
-    """The pods after the first decisions of an autoscaler, of which there were four."""
+def replicas(
+    folder, usage, *metrics, autoscalers=1, span="20s", target="web", group="apps", load=None, more=None, **spec
+):
+    """The pods after the first decisions of an autoscaler, of which there were four.
+
+    ``more`` has further keys for the "header", the "autoscaler" and the Deployment's "annotations".
+    """
+    more = {"header": {}, "autoscaler": {}, "annotations": {}} | (more or {})
     metadata = {"labels": {"app": "web"}, "annotations": {"ksched.dev/containers": usage}}
     template = {"metadata": metadata, "spec": {"containers": [container("c")], **spec}}
     web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}
     web["spec"] = {"replicas": 4, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    web["metadata"]["annotations"] = {} if load is None else {"ksched.dev/load-cpu": load}
+    web["metadata"]["annotations"] = more["annotations"] if load is None else {"ksched.dev/load-cpu": load}
     target = {"apiVersion": f"{group}/v1", "kind": "Deployment", "name": target}
     scaler = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"}
-    scaler["spec"] = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": list(metrics)}
+    scaler["spec"] = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": list(metrics), **more["autoscaler"]}
     scalers = [scaler | {"metadata": {"name": f"h{number}"}} for number in range(autoscalers)]
-    return sum(pod.ended_ns is None for pod in played(folder, {"for": span}, web, *scalers).pods.values())
+    return sum(
+        pod.ended_ns is None for pod in played(folder, {"for": span} | more["header"], web, *scalers).pods.values()
+    )
 
 
 SIDECAR = {"initContainers": [container("s", restartPolicy="Always")]}
@@ -96,6 +107,96 @@ def test_a_mistake_that_keeps_an_autoscaler_idle_gets_a_warning(tmp_path, usage,
         assert replicas(tmp_path, usage, metric(), **mistake) == 4
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("version", "expected"), [("1.30", 4), ("1.34", 4), ("1.35", 5), ("1.37", 5)])
+def test_a_tolerance_applies_from_1_35(tmp_path, version, expected):
+    more = {"header": {"kubernetes": version}, "autoscaler": {"behavior": {"scaleUp": {"tolerance": "0.02"}}}}
+    with pytest.warns(ManifestWarning, match='tolerance is dropped.*"1.35"') if expected == 4 else nullcontext():
+        assert replicas(tmp_path, "{c: {cpu: 53m}}", metric(), more=more) == expected
+
+
+@pytest.mark.parametrize(("version", "expected"), [("1.33", 6), ("1.34", 4)])
+def test_pod_level_requests_count_from_1_34(tmp_path, version, expected):
+    more, resources = {"header": {"kubernetes": version}}, {"requests": {"cpu": "150m"}}
+    assert replicas(tmp_path, "{c: {cpu: 75m}}", metric(), more=more, resources=resources) == expected
+
+
+def strict_cluster(version):
+    return Cluster(1, options={"kubernetes": version, "apiserver": {"admission": "strict"}})
+
+
+def scaler_of(**spec):
+    spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 9, **spec}
+    return HorizontalPodAutoscaler.model_validate({"metadata": {"name": "h"}, "spec": spec})
+
+
+def stored(cluster):
+    return cluster.objects(HorizontalPodAutoscaler)["default/h"]
+
+
+def test_an_update_cannot_add_a_tolerance_before_1_35():
+    cluster = strict_cluster("1.34")
+    cluster.apply(scaler_of())
+    cluster.apply(scaler_of(behavior={"scaleDown": {"tolerance": "0.5", "stabilizationWindowSeconds": 7}}))
+    rules = stored(cluster).spec.behavior.scale_down
+    assert (rules.tolerance, rules.stabilization_window_seconds) == (None, 7)
+
+
+def test_zero_replicas_need_1_37_and_an_external_metric():
+    external = {"metric": {"name": "jobs"}, "target": {"type": "Value", "value": "1"}}
+    scaler = scaler_of(minReplicas=0, metrics=[{"type": "External", "external": external}])
+    with pytest.raises(InputError, match=r"minReplicas.*greater than or equal to 1"):
+        strict_cluster("1.36").apply(scaler)
+    cluster = strict_cluster("1.37")
+    cluster.apply(scaler)
+    assert stored(cluster).spec.min_replicas == 0
+    with pytest.raises(InputError, match="at least one Object or External metric"):
+        cluster.apply(scaler_of(minReplicas=0))
+
+
+@pytest.mark.parametrize(("version", "generation", "is_synced"), [("1.36", None, False), ("1.37", 2, True)])
+def test_from_1_37_an_autoscaler_has_a_generation_and_is_synced_at_once(version, generation, is_synced):
+    cluster = strict_cluster(version)
+    cluster.apply(scaler_of())
+    cluster.apply(scaler_of(maxReplicas=5))
+    cluster.run(cluster.kernel.now + SECOND)
+    assert (stored(cluster).metadata.generation, bool(stored(cluster).status.conditions)) == (generation, is_synced)
+
+
+def sized(name, request, limit=None, resource="cpu"):
+    return container(name, resources={"requests": {resource: request}, "limits": {resource: limit} if limit else {}})
+
+
+@pytest.mark.parametrize(
+    ("web", "proxy", "only", "expected"),
+    [
+        (("500m", "1"), ("100m", "100m"), None, 8),
+        (("300m", None), ("300m", "300m"), None, 8),
+        (("500m", None), ("100m", None), "proxy", 8),
+    ],
+)
+def test_no_load_is_lost_in_a_small_container(tmp_path, web, proxy, only, expected):
+    containers = [sized("web", *web), sized("proxy", *proxy)]
+    assert replicas(tmp_path, "{}", metric(only=only), load="2400m", containers=containers) == expected
+
+
+def test_load_beyond_one_limit_goes_to_the_other_containers(tmp_path):
+    containers = [sized("web", "100m"), sized("proxy", "100m", "100m")]
+    average = {"name": "cpu", "container": "web", "target": {"type": "AverageValue", "averageValue": "200m"}}
+    only_web = {"type": "ContainerResource", "containerResource": average}
+    assert replicas(tmp_path, "{}", only_web, load="1600m", containers=containers) == 6  # 300m each, not 200m
+
+
+@pytest.mark.parametrize(
+    ("resource", "limit", "load", "warning"),
+    [("memory", "512Mi", "6Gi", "needs 12 replicas.*OOM-killed"), ("cpu", "100m", "3", "needs 30 replicas.*throttled")],
+)
+def test_a_load_beyond_all_limits_gets_a_warning(tmp_path, resource, limit, load, warning):
+    more, containers = {"annotations": {f"ksched.dev/load-{resource}": load}}, [sized("c", limit, limit, resource)]
+    with pytest.warns(ManifestWarning, match=warning):
+        assert replicas(tmp_path, "{}", metric(resource), more=more, containers=containers) == 8
+
+
 def test_a_policy_counts_from_the_size_at_the_start_of_its_period():
     policy = {"type": "Pods", "value": 2, "periodSeconds": 60}
     behavior, history = ScalingBehavior.model_validate({"scaleUp": {"policies": [policy]}}), History(0, 10)
@@ -151,6 +252,7 @@ def test_crashing_pods_count_as_fully_used_when_scaling_down(tmp_path):
 
 @pytest.mark.parametrize(("usage", "load"), [("{c: {cpu: 3}}", None), ("{}", "12")])
 @pytest.mark.parametrize("level", ["container", "pod"])
+@pytest.mark.filterwarnings("ignore:.*the rest is throttled")
 def test_a_cpu_limit_caps_usage(tmp_path, usage, load, level):
     resources = {"resources": {"requests": {"cpu": "100m"}, "limits": {"cpu": "100m"}}}
     spec = resources if level == "pod" else {"containers": [container("c", **resources)]}
