@@ -141,11 +141,14 @@ def without_tolerance(autoscaler: HorizontalPodAutoscaler) -> HorizontalPodAutos
     behavior = autoscaler.spec.behavior
     if behavior is None:
         return autoscaler
-    given = {"scale_up": behavior.scale_up, "scale_down": behavior.scale_down}
-    kept = {key: one.replaced(tolerance=None) for key, one in given.items() if one and one.tolerance is not None}
-    return (
-        autoscaler.replaced(spec=autoscaler.spec.replaced(behavior=behavior.replaced(**kept))) if kept else autoscaler
-    )
+    up, down = _without_tolerance(behavior.scale_up), _without_tolerance(behavior.scale_down)
+    return having(autoscaler, spec=having(autoscaler.spec, behavior=having(behavior, scale_up=up, scale_down=down)))
+
+
+def _without_tolerance(rules: ScalingRules | None) -> ScalingRules | None:
+    if rules is None or rules.tolerance is None:
+        return rules
+    return ScalingRules.model_validate({key: value for key, value in rules.to_dict().items() if key != "tolerance"})
 
 
 def cpu_utilization(percent: int) -> MetricSpec:

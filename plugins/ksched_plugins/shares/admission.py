@@ -237,7 +237,7 @@ class Admission:
         found = self._targets(queue, workload, lambda: topology.find(workload) is not None)
         if found:
             with _without(found):
-                seats = topology.find(workload) or ()
+                seats = topology.find(workload) or []
         return _Head(line, workload, False, found or (), found is not None, seats)
 
     def _revised(self, head: _Head, preempted: dict[str, Target]) -> _Head:

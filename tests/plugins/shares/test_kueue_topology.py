@@ -66,7 +66,9 @@ def one_on_each(*priorities, **more):
 
 
 @pytest.mark.parametrize("cpu", [4, 1000])
-@pytest.mark.parametrize("policy", [{}, {"plugins": ["Fifo"]}, {"args": {"Kueue": {"fairSharing": {}}}}])
+@pytest.mark.parametrize(
+    "policy", [{}, {"plugins": ["Fifo"]}, {"plugins": ["Backfill"]}, {"args": {"Kueue": {"fairSharing": {}}}}]
+)
 def test_preemption_frees_one_rack_and_spares_lower_priorities_elsewhere(tmp_path, cpu, policy):
     steps = [*one_on_each(1, 8, 2, 3), {"at": "1m"}, work("urgent", 2, 5, RACK)]
     played = Played(tmp_path, header() | {"policy": policy}, *queues(cpu), *steps)
@@ -191,13 +193,30 @@ def test_the_reason_names_what_excludes_the_nodes(tmp_path, asks, pods, names, n
     assert not played.starts() and reason in played.reasons
 
 
+def test_a_job_starts_when_a_cordon_is_lifted(tmp_path):
+    labels = {"pool": "f", "rack": "a"}
+    steps = [as_node("a0", 1, labels, unschedulable=True), work("x", 1, 1), {"at": "2m"}]
+    played = Played(tmp_path, {"for": "5m"}, *queues(), *steps, as_node("a0", 1, labels, unschedulable=False))
+    assert played.starts() == [2]
+
+
+def test_a_workload_that_loses_its_nodes_before_it_starts_returns_its_quota(tmp_path):
+    delay = {"CarbonDelay": {"intensity": [500, 0], "stepSeconds": 300, "maxDelaySeconds": 2000}}
+    policy = {"policy": {"plugins": ["CarbonDelay"], "args": delay}}
+    others = [pod(name, {}, nodeName=name, run="20m") for name in ("a0", "b0")]
+    steps = [work("x", 2, 1, RACK), {"at": "1m"}, *others, {"at": "2m"}, work("z", 1, 0)]
+    played = Played(tmp_path, header() | policy, *queues(2), *steps)
+    assert (played.starts("x"), played.starts("z")) == ([21, 21], [5])
+
+
 @pytest.mark.parametrize("seed", range(12))
 def test_every_eviction_lets_a_job_of_higher_priority_start(tmp_path, seed):
     rng, steps, priority = Random(seed), [], {}
     for number in range(8):
         priority[f"j{number}"] = rng.randrange(10)
         steps += [{"at": f"{number + 1}m"}, work(f"j{number}", rng.randint(1, 4), priority[f"j{number}"], RACK)]
-    played = Played(tmp_path, header(2, "2h"), *queues(rng.choice([6, 8, 1000])), *steps)
+    options = header(2, "2h") | ({"cluster": {"preset": "realistic"}} if seed % 2 else {})
+    played = Played(tmp_path, options, *queues(rng.choice([6, 8, 1000])), *steps)
     ran = [(one.key[8:10], one.bound_ns // SECOND, one.ended_ns // SECOND) for one in played.pods if one.node]
     assert {name for name, start, end in ran if end - start >= 599} == set(priority)
     for victim, start, end in ran:

@@ -139,7 +139,7 @@ def test_an_update_cannot_add_a_tolerance_before_1_35():
     cluster.apply(scaler_of())
     cluster.apply(scaler_of(behavior={"scaleDown": {"tolerance": "0.5", "stabilizationWindowSeconds": 7}}))
     rules = stored(cluster).spec.behavior.scale_down
-    assert (rules.tolerance, rules.stabilization_window_seconds) == (None, 7)
+    assert ("tolerance" in rules.to_dict(), rules.stabilization_window_seconds) == (False, 7)
 
 
 def test_zero_replicas_need_1_37_and_an_external_metric():
