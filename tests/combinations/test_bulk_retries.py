@@ -24,7 +24,7 @@ from .features import FEATURES, draw_features, draw_scenario, refused_pair
 
 PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "scheduler_latency", "topology"}
 PER_ATTEMPT |= {"topology_policy"}
-PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "coscheduling_sort"}
+PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "kueue_topology", "coscheduling_sort"}
 """Features and groups under which every attempt is made individually."""
 
 

@@ -31,7 +31,7 @@ def test_a_file_holds_changes_and_keeps_the_rest() -> None:
     before, after = kubernetes_version("1.34").features, kubernetes_version("1.35").features
     assert before.texts != after.texts
     assert before.texts.untolerated_taint == after.texts.untolerated_taint
-    changed = {"texts": after.texts, "nominated_node_name_for_expectation": True}
+    changed = {"texts": after.texts, "nominated_node_name_for_expectation": True, "hpa_configurable_tolerance": True}
     assert before.model_copy(update=changed) == after
 
 
