@@ -8,6 +8,7 @@ from itertools import zip_longest
 
 import pandas as pd
 
+from ksched.common.encoding import printable
 from ksched.common.nouns import count
 from ksched.objects import Node
 from ksched.sizing.limits import named
@@ -97,14 +98,15 @@ class PoolCapacity(Capacity):
         lines = [f"Fewest nodes on which every replica runs{loss} ({how})"]
         for policy, answer in self.answers.items():
             lines += ["", *self._lines(policy, answer)]
-        return "\n".join([*lines, *[""] * bool(self.warnings), *(f"! {text}" for text in self.warnings)])
+        lines += [*[""] * bool(self.warnings), *(f"! {text}" for text in self.warnings)]
+        return printable("\n".join(lines))
 
     def _lines(self, policy: str, answer: PoolAnswer) -> Iterator[str]:
         size = f"{count(len(answer.nodes), 'node', ',')} instead of {len(self.present):,}"
         if answer.unplaceable:
             size = f"no size is enough for {count(len(answer.unplaceable), 'pod', ',')}; the others need {size}"
         yield f"{policy}: {size} (lower bound {answer.lower_bound:,})"
-        rows = [("pool", "now", "needed", "lower bound", "what prevents one fewer")]
+        rows: list[tuple[str, ...]] = [("pool", "now", "needed", "lower bound", "what prevents one fewer")]
         rows += [(name, *(f"{n:,}" for n in astuple(pool)[:3]), pool.limit) for name, pool in answer.pools.items()]
         widths = [max(map(len, cells)) for cells in zip_longest(*rows)]
         for name, *numbers, limit in rows:

@@ -119,7 +119,7 @@ class PoolSearch:
         ]
         pairs = zip(self._pools, self._bounds, self._largest, strict=True)
         self._largest = [max(len(pool.nodes), bound.nodes, largest) for pool, bound, largest in pairs]
-        self._group_of = {number: (number,) for number in numbers}
+        self._group_of: dict[int, Group] = {number: (number,) for number in numbers}
         for pools in [tuple(numbers)] if self._is_one_group else dict.fromkeys(one.pools for one in self._replicas):
             joined = tuple(sorted({member for pool in pools for member in self._group_of[pool]}))
             self._group_of |= dict.fromkeys(joined, joined)
@@ -144,7 +144,7 @@ class PoolSearch:
     def _least(self, number: int, sizes: Sequence[int]) -> int:
         """Bound a pool's size, given those of the others in its group."""
         group, missing = self._group_of[number], Counter[str]()
-        for replica in self._replicas if len(group) > 1 else ():
+        for replica in self._replicas if len(group) > 1 else list[Replica]():
             missing.update(replica.requests if replica.pools and replica.pools[0] in group else {})
         for other in set(group) - {number}:
             missing.subtract({name: amount * sizes[other] for name, amount in self._pools[other].free.items()})

@@ -114,7 +114,7 @@ def _answer(cluster: SizedCluster, search: PoolSearch) -> PoolAnswer:
     return PoolAnswer(
         None if search.unplaceable else sum(found.sizes),
         in_any_order=None if found.in_any_order is None else dict(zip(names, found.in_any_order, strict=True)),
-        pools={pool.name: PoolSize(len(pool.nodes), *rest) for pool, *rest in rows},
+        pools={pool.name: PoolSize(len(pool.nodes), size, bound, limit) for pool, size, bound, limit in rows},
         lower_bound=found.total_bound,
         nodes=tuple(cluster.nodes(found.sizes)),
         placement=found.placement,

@@ -77,7 +77,7 @@ class NodePools:
 
     def new_node(self, rows: Array) -> Row:
         """Return the row of a machine that is added beside ``rows``: like them, but with nothing of their state."""
-        row = self.rows[min(rows.tolist(), key=lambda row: (self.is_cordoned[row], self.is_tied[row]))]
+        row: Row = self.rows[min(rows.tolist(), key=lambda row: (self.is_cordoned[row], self.is_tied[row]))]
         if row["details"] is None:
             return dict(row)
         details = {key: value for key, value in json.loads(row["details"]).items() if key not in ("hostname", "images")}

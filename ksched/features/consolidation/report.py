@@ -147,11 +147,11 @@ def section(comparison: Comparison, workload: str) -> Section | None:
     if (nodes := first.optional("node_replicas")) is None:
         return None
 
-    def freed(table: pd.DataFrame | None, column: str) -> pd.Series[int]:
+    def freed(table: pd.DataFrame | None, column: str) -> pd.Series[Any]:
         assert table is not None
         return (table["removable"] & (table[column] == 0)).groupby(table["pool"], sort=False, observed=True).sum()
 
-    pools = {
+    pools: dict[str, Any] = {
         "nodes": nodes.groupby("pool", sort=False, observed=True).size(),
         "snapshot": freed(nodes, "recorded_replicas"),
     }

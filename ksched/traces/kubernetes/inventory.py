@@ -95,7 +95,7 @@ class Inventory:
         selector = at(self.get(kind, namespace, name), "spec.selector") or (inferred if shared else None)
         if selector is None:
             return None
-        required = selector if kind == "ReplicationController" else selector.get("matchLabels") or {}
+        required: Any = selector if kind == "ReplicationController" else selector.get("matchLabels") or {}
         owner = recorded_owner(kind, namespace, name, selector, {**labels[0], **required})
         owner["spec"]["replicas"] = size
         return owner
