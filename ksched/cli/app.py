@@ -18,6 +18,7 @@ from ksched.cli import (
     play,
     plugins,
     profile,
+    record,
     report,
     results,
     run,
@@ -79,6 +80,7 @@ app.command()(capacity.capacity)
 app.command()(play.play)
 app.command()(explain.explain)
 app.command()(snapshot.snapshot)
+app.command()(record.record)
 app.command()(serve.serve)
 app.command()(scheduler.scheduler)
 app.command()(scheduler.extender)

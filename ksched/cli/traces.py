@@ -388,9 +388,12 @@ def convert(
         str | None, typer.Option("--list", help="The trace to select if there are several; for openb, the pod list.")
     ] = None,
     nodes: Annotated[str, typer.Option("--nodes", help="The node list of openb: gpu or all.")] = "gpu",
+    initial: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="For audit-log: a snapshot with the objects older than the log.")
+    ] = None,
     force: Force = False,
 ) -> None:
-    """Convert the raw files of a public trace into ksched's format."""
+    """Convert a public trace, or a cluster's snapshot, recording or audit log, into ksched's format."""
     from ksched.traces import write_trace
     from ksched.traces.sources import read_format
 
@@ -398,7 +401,7 @@ def convert(
     pod_list = pod_list or named
     variant = f"{pod_list or 'default'}@{nodes}" if source == "openb" and "@" not in pod_list else pod_list
     with Console(stderr=True).status(f"reading {source}"):
-        trace = read_format(source, variant, data)
+        trace = read_format(source, variant, data, initial)
         manifest = write_trace(trace, output, force=force)
     print_import_notes(manifest)
     _print_written(output, trace, manifest)

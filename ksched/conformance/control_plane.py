@@ -51,7 +51,7 @@ class ControlPlane:
         InputError: A program is not on PATH, or does not start.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, apiserver_flags: Sequence[str] = ()) -> None:
         if missing := [name for name in PROGRAMS if shutil.which(name) is None]:
             raise InputError(
                 f"not on PATH: {', '.join(missing)}", hint="conda-forge has them as kubernetes-server and etcd"
@@ -61,6 +61,7 @@ class ControlPlane:
         self.url = f"https://{LOOPBACK}:{self._port}"
         self._certificate, self._token = new_certificate(LOOPBACK), new_token()
         self._tls = ssl.create_default_context(cadata=self._certificate.certificate.decode())
+        self._apiserver_flags = apiserver_flags
         self._programs: list[Program] = []
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "server.crt").write_bytes(self._certificate.certificate)
@@ -110,6 +111,7 @@ class ControlPlane:
             f"--service-account-issuer=https://{LOOPBACK}",
             "--service-cluster-ip-range=10.0.0.0/24",
             "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
+            *self._apiserver_flags,
         )
         deadline = time.monotonic() + _READY_S
         while not self._is_ready():

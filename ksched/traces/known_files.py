@@ -54,6 +54,7 @@ _KINDS = (
         "run: ksched traces import JOBS --nodes FILE",
         ("nodes",),
     ),
+    _Kind("a recording of a cluster", r'\A\s*\{.*"ksched\.dev/recording/', _convert("recording"), ("recording",)),
     _Kind("a Kubernetes audit log", r'\A\s*\{.*"audit\.k8s\.io/', _convert("audit-log"), ("audit-log",)),
     _Kind(
         "Kubernetes objects, as kubectl prints them",

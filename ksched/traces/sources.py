@@ -30,7 +30,9 @@ class TraceSource:
     where: Path
 
 
-def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) -> Trace:
+def load_trace(
+    source: str | Path | Trace, *, data: Path | str | None = None, initial: Path | str | None = None
+) -> Trace:
     """Load a trace and validate its required tables.
 
     Args:
@@ -38,6 +40,7 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
             FORMAT:NAME for a public trace, such as ``swf:KTH-SP2-1996-2.1-cln``.
             FORMAT alone suffices if it has one trace.
         data: The folder of public traces (default: $KSCHED_DATA).
+        initial: For ``audit-log``, a snapshot with the objects that are older than the log.
 
     Returns:
         The trace.
@@ -49,6 +52,9 @@ def load_trace(source: str | Path | Trace, *, data: Path | str | None = None) ->
         >>> ksched.load_trace("quickstart").nodes.num_rows
         150
     """
+    if initial is not None:
+        name, _, variant = str(source).partition(":")
+        return read_format(name, variant, None if data is None else Path(data), Path(initial))
     if isinstance(source, Trace):
         return source
     if not isinstance(source, str | os.PathLike):
@@ -88,9 +94,17 @@ def _read_dump(path: Path, digest: str) -> Trace:
     return read_format("kubectl", "", path)
 
 
-def read_format(name: str, variant: str = "", data: Path | None = None) -> Trace:
+def read_format(name: str, variant: str = "", data: Path | None = None, initial: Path | None = None) -> Trace:
     """Read one trace of a public format. An empty ``variant`` selects the only one."""
-    reader, folder = trace_format(name), data_folder(data, name)
+    if initial is None:
+        reader = trace_format(name)
+    elif name == "audit-log":
+        from ksched.traces.formats.audit_log import audit_format
+
+        reader = audit_format(initial)
+    else:
+        raise InputError("only audit-log takes an initial snapshot", where=str(initial), hint="leave it out")
+    folder = data_folder(data, name)
     if folder.is_file():
         refuse_known_file(folder, name)
     if not variant:

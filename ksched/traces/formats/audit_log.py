@@ -1,35 +1,63 @@
 """Reader of the api-server's audit log: JSON lines of ``audit.k8s.io/v1`` events, in one file or several.
 
-A pod arrives at its ``create``, starts at its binding, and ends at its final status, eviction or deletion.
-
-- The log needs level RequestResponse: lower levels have names but no requests.
-- Each api-server writes its own log in batches, so events are sorted and deduplicated.
-- A pod that is older than the log appears with its first update, and is submitted at the start of the log.
-- A deleted pod holds its node until the kubelet has stopped it, so the last deletion counts.
+- Creations need level RequestResponse. For status updates, bindings and deletions, level Request is enough.
+- Each api-server writes its own log in batches, so events are merged, reordered and deduplicated while they stream.
+- A log shows only what changed. A snapshot supplies the objects that are older.
 """
 
 from __future__ import annotations
 
 import json
+import math
+import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ksched.common.csv_files import opened
 from ksched.errors import InputError
-from ksched.objects import Node, Pod
-from ksched.objects.manifests import parse
-from ksched.traces.formats import found_files
+from ksched.objects.kinds import KINDS as MODELS
+from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.formats.kubectl import read_dump
 from ksched.traces.formats.raw_files import file_format, provenance, stem
-from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
-from ksched.traces.kubernetes.node_rows import node_differences
-from ksched.traces.schema import NodeEventKind
+from ksched.traces.known_files import refuse_known_file
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.history import History
+from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.log_lines import (
+    TORN,
+    Line,
+    is_torn,
+    merged,
+    numbered_lines,
+    reading,
+    reordered,
+    sorted_on_disk,
+)
+from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
+from ksched.traces.kubernetes.states import END_STATES
 from ksched.traces.trace import Trace
 
-ENDS = {"Succeeded": "finished", "Failed": "failed"}
 CHANGES = ("create", "update", "patch", "delete", "deletecollection")
 LEVEL = "audit pods, pods/binding, pods/status, pods/eviction, nodes and nodes/status at level RequestResponse"
+_RESOURCES = {model.PLURAL: model for model in MODELS.values() if model.KIND in (*KINDS, "Pod", "Node")}
+_SUBRESOURCES = (None, "", "status", "binding", "eviction", "resize")
+_TIME_KEY = b'"requestReceivedTimestamp"'
+_TIME = re.compile(rb'\s*:\s*"([^"]+)"')
+_NEEDED = (
+    re.compile(rb'"verb"\s*:\s*"(?:%b)"' % "|".join(CHANGES).encode()),
+    re.compile(rb'"resource"\s*:\s*"(?:%b)"' % "|".join(_RESOURCES).encode()),
+    re.compile(rb'"ResponseComplete"'),
+)
+"""A line that lacks one of these is skipped without being parsed."""
+_STALE_S = 900
+"""A kubelet reports its node's status every five minutes, so a snapshot is hardly older than its latest report."""
+_reading = partial(reading, what="an audit event", hint="expected an audit.k8s.io/v1 Event per line")
+
+
+class _OutOfOrder(Exception):
+    """An event came too late to be put in its place."""
 
 
 def _variants(data: Path) -> dict[str, Path]:
@@ -38,52 +66,44 @@ def _variants(data: Path) -> dict[str, Path]:
     return {path.parent.name: path.parent for path in found_files(data, "*audit*.log*", "*audit*.jsonl*")}
 
 
-def _read(found: Path, variant: str) -> Trace:
-    files = [found] if found.is_file() else sorted(path for path in found.glob("*audit*") if path.is_file())
-    log = _Log()
-    for event in sorted(_events(files, log.drops), key=lambda event: str(event["requestReceivedTimestamp"])):
-        log.take(event)
-    if not log.table.pods:
+def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
+    files = [found] if found.is_file() else sorted(path for path in found.glob("*audit*") if _is_log(path, initial))
+    try:
+        log = _Log(files, initial).read(reordered)
+    except _OutOfOrder:
+        log = None  # leave the handler first, which keeps the first attempt in memory
+    history = (log or _Log(files, initial).read(sorted_on_disk)).history
+    if history is None or not history.record.pods:
         raise InputError("contains no pod with its spec", where=str(found), hint=LEVEL)
-    if not any(pod.start for pod in log.table.pods):
-        log.changes[f"no pod has a start time: {LEVEL}"] = 1
-    manifest = {
-        "source": "audit log of a Kubernetes api-server",
-        "drops": dict(log.drops),
-        "changes": dict(log.changes),
-        **provenance(__name__, *files),
-    }
-    nodes = [(node, log.lives.get(name, {})) for name, node in log.nodes.items()]
-    return log.table.trace(nodes, name=variant, manifest=manifest, node_events=log.node_events)
+    if not any(pod.start for pod in history.record.pods):
+        history.record.changes[f"no pod has a start time: {LEVEL}"] = 1
+    if initial is None and (history.has_older or history.unknown_nodes()):
+        history.record.warn(
+            "the log starts on a running cluster, so pods that never changed in it are missing and waits are too "
+            "short; convert it with --initial and a file from `ksched snapshot`"
+        )
+    sources = provenance(__name__, *files, *filter(None, [initial]))
+    return history.trace(variant, {"source": "audit log of a Kubernetes api-server", **sources})
 
 
-def _events(files: list[Path], drops: Counter[str]) -> Iterator[dict[str, Any]]:
-    """Yield each successful change of a pod or node once."""
-    seen: set[str] = set()
-    for path in files:
-        with opened(path) as file:
-            for number, line in enumerate(file, 1):
-                if not line.strip():
-                    continue
-                try:
-                    event = json.loads(line)
-                    wanted = (
-                        event.get("stage") == "ResponseComplete"
-                        and event.get("verb") in CHANGES
-                        and (event.get("objectRef") or {}).get("resource") in ("pods", "nodes")
-                        and (event.get("responseStatus") or {}).get("code", 200) < 300
-                        and seconds(event["requestReceivedTimestamp"]) > 0
-                    )
-                except (ValueError, AttributeError, KeyError, TypeError):
-                    hint = "expected an audit.k8s.io/v1 Event per line"
-                    raise InputError("is not an audit event", where=f"{path}:{number}", hint=hint) from None
-                if wanted and event.get("auditID") in seen:
-                    drops["events that are there twice"] += 1
-                elif wanted and _is_dry_run(event):
-                    drops["dry runs"] += 1
-                elif wanted:
-                    seen.add(event.get("auditID"))
-                    yield event
+def _is_log(path: Path, initial: Path | None) -> bool:
+    """Tell a log from the audit policy and the snapshot beside it."""
+    is_initial = initial is not None and path.resolve() == initial.resolve()
+    return path.is_file() and path.suffix not in (".yaml", ".yml") and not is_initial
+
+
+def _is_change(event: Mapping[str, Any]) -> bool:
+    """Return whether an event is a successful change of an object that a trace reads."""
+    reference = event.get("objectRef") or {}
+    model = _RESOURCES.get(reference.get("resource", ""))
+    return (
+        event.get("stage") == "ResponseComplete"
+        and event.get("verb") in CHANGES
+        and model is not None
+        and reference.get("apiGroup") in (None, model.API_VERSION.rpartition("/")[0])
+        and reference.get("subresource") in _SUBRESOURCES
+        and (event.get("responseStatus") or {}).get("code", 200) < 300
+    )
 
 
 def _is_dry_run(event: Mapping[str, Any]) -> bool:
@@ -93,115 +113,199 @@ def _is_dry_run(event: Mapping[str, Any]) -> bool:
     return "dryRun=All" in event.get("requestURI", "") or bool(options.get("dryRun"))
 
 
-def _before_patch(node: Node, patch: Any) -> Node:
-    """Undo a cordon, for a node that first appears in the log when it is drained."""
-    cordons = isinstance(patch, dict) and (patch.get("spec") or {}).get("unschedulable")
-    return node.replaced(spec=node.spec.replaced(unschedulable=False)) if cordons else node
+def _time_of(line: bytes) -> float | None:
+    """Find an event's time, if possible without parsing it. Return None for other JSON objects."""
+    key = line.rfind(_TIME_KEY)
+    is_plain = key >= 0 and line.find(_TIME_KEY) == key and line.startswith(b"{") and b"}" in line[-3:]
+    if is_plain and (match := _TIME.match(line, key + len(_TIME_KEY))):
+        return seconds(match[1].decode())
+    event = json.loads(line)
+    if not (_is_change(event) or event.get("requestReceivedTimestamp")):
+        return None
+    return seconds(event["requestReceivedTimestamp"] or "missing")
+
+
+def _patched(target: Any, patch: Any) -> Any:
+    """Apply a JSON merge patch. For a node's labels, taints and resources, a strategic one is the same."""
+    if not isinstance(patch, dict):
+        return patch
+    both = dict(target) if isinstance(target, dict) else {}
+    both |= {key: _patched(both.get(key), value) for key, value in patch.items() if not key.startswith("$")}
+    return {key: value for key, value in both.items() if value is not None}
 
 
 class _Log:
-    """The pods and nodes reconstructed from the events so far."""
+    """One pass over the files of a log. ``history`` is None until its first event."""
 
-    def __init__(self) -> None:
-        self.table = ClusterRecord()
-        self.nodes: dict[str, Node] = {}
-        """The first known state of each node."""
-        self.node_events: list[dict[str, Any]] = []
-        self._latest: dict[str, Node] = {}
-        self.lives: dict[str, dict[str, float]] = {}
-        self.drops: Counter[str] = Counter()
-        self.changes: Counter[str] = Counter()
-        self._pods: dict[str, RecordedPod] = {}
-        self._begin: float | None = None
+    def __init__(self, files: list[Path], initial: Path | None) -> None:
+        self.history: History | None = None
+        self._files, self._record = files, ClusterRecord()
+        self._snapshot = [] if initial is None else _read_snapshot(initial, self._record)
+        self._drops: Counter[str] = Counter()
+        self._torn: set[int] = set()
+        self._end = 0.0
 
-    def take(self, event: Mapping[str, Any]) -> None:
-        reference, time = event["objectRef"], seconds(event["requestReceivedTimestamp"])
-        self._begin = time if self._begin is None else self._begin
-        answer = event.get("responseObject") or {}
-        if event["verb"] == "deletecollection":
-            self._delete_collection(event, answer)
-            return
-        found = parse(answer) if answer.get("kind") in ("Pod", "Node") else None
-        if reference["resource"] == "nodes":
-            self._node(event["verb"], reference, found, time, event.get("requestObject"))
-            return
-        key = (
-            f"{reference.get('namespace', 'default')}/{reference.get('name') or answer.get('metadata', {}).get('name')}"
-        )
-        subresource = reference.get("subresource")
-        if subresource == "binding":
-            if key in self._pods:
-                target = (event.get("requestObject") or {}).get("target") or {}
-                self._pods[key].start, self._pods[key].node = time, target.get("name")
+    def read(self, order: Callable[[Iterable[Line]], Iterator[Line]]) -> _Log:
+        """Apply all events in this order. Raise _OutOfOrder if it is not that of their times."""
+        previous, seen = Line(-math.inf, 0, 0, b""), set[str]()
+        for line in order(merged([partial(self._lines, number) for number in range(len(self._files))])):
+            with _reading(self._files[line.file], line.number):
+                event = json.loads(line.text)
+                if not _is_change(event):
+                    continue
+                if line < previous:
+                    raise _OutOfOrder
+                if line.time > previous.time:  # the copies of an event have the same time
+                    seen.clear()
+                previous, identifier = line, event.get("auditID")
+                if identifier and identifier in seen:
+                    self._drops["events that are there twice"] += 1
+                elif _is_dry_run(event):
+                    self._drops["dry runs"] += 1
+                else:
+                    seen.add(identifier)
+                    self._take(self.history or self._begin(line.time), line.time, event)
+        if self.history is not None:
+            self.history.end = self._end
+            self.history.drops += self._drops + Counter({TORN: len(self._torn)})
+            self._add_snapshot(self.history, self._end)
+        return self
+
+    def _lines(self, file: int) -> Generator[Line]:
+        path = self._files[file]
+        for number, text in numbered_lines(path):
+            if is_torn(number, text):
+                self._torn.add(file)
+                continue
+            with _reading(path, number):
+                time = _time_of(text)
+            self._end = max(self._end, time or 0)
+            if time is not None and all(pattern.search(text) for pattern in _NEEDED):
+                yield Line(time, file, number, text)
+
+    # -- the snapshot -----------------------------------------------------------------------------------------
+
+    def _begin(self, time: float) -> History:
+        history = self.history = History(time, self._record)
+        conditions = (one for found in self._snapshot for one in at(found, "status.conditions") or ())
+        reported = max(map(seconds, filter(None, (one.get("lastHeartbeatTime") for one in conditions))), default=time)
+        if time - reported > _STALE_S:
+            history.record.warn(
+                f"the initial snapshot is about {(time - reported) / 3600:.1f} h older than the log, so pods that "
+                "ended in between never end; take the snapshot while the log is being written"
+            )
+        self._add_snapshot(history, time)
+        return history
+
+    def _add_snapshot(self, history: History, time: float) -> None:
+        """Add the unknown nodes and pods that existed at this time. The snapshot may be younger than the log."""
+        younger = []
+        for found in self._snapshot:
+            if seconds(found["metadata"].get("creationTimestamp")) >= math.floor(time):
+                younger.append(found)
+            elif history.knows(found):
+                continue
+            elif found["kind"] == "Node":
+                history.update_node(time, found)
             else:
-                self.drops["bindings of pods whose creation is not in the log"] += 1
-            return
-        if subresource == "eviction" and key in self._pods:
-            self._end(key, time, "killed")
-        if subresource not in (None, "status"):
-            return
-        if isinstance(found, Pod):
-            self._pod(event["verb"], key, found, time)
-        elif event["verb"] == "delete" and key in self._pods:
-            self._end(key, time, "killed")
-        elif event["verb"] == "create":
-            self.drops["pods without their spec: " + LEVEL] += 1
+                history.find_pod(time, found)
+                history.update_pod(time, found)
+        self._snapshot = younger
 
-    def _delete_collection(self, event: Mapping[str, Any], answer: Mapping[str, Any]) -> None:
-        if "items" not in answer:
-            self.drops[f"deletecollection without the deleted objects: {LEVEL}"] += 1
+    # -- events -----------------------------------------------------------------------------------------------
+
+    def _take(self, history: History, time: float, event: Mapping[str, Any]) -> None:
+        reference, verb, answer = event["objectRef"], event["verb"], event.get("responseObject") or {}
+        model, request = _RESOURCES[reference["resource"]], event.get("requestObject")
+        request = request if isinstance(request, dict) else {}
+        whole = answer if answer.get("kind") == model.KIND else None
+        if verb == "deletecollection":
+            self._delete_collection(history, time, event)
+        elif model.KIND == "Pod":
+            self._pod(history, time, event, request, whole)
+        elif model.KIND == "Node":
+            name = reference.get("name") or at(whole or request, "metadata.name")
+            self._node(history, time, verb, name, request, whole)
+        elif whole:
+            history.record.objects.add(whole)
+
+    def _delete_collection(self, history: History, time: float, event: Mapping[str, Any]) -> None:
+        reference, answer = event["objectRef"], event.get("responseObject") or {}
+        model = _RESOURCES[reference["resource"]]
         for item in answer.get("items") or ():
-            reference = {**event["objectRef"], "name": item["metadata"]["name"]}
-            deleted = {**item, "apiVersion": "v1", "kind": "Pod" if reference["resource"] == "pods" else "Node"}
-            self.take({**event, "verb": "delete", "objectRef": reference, "responseObject": deleted})
+            deleted = {**item, "apiVersion": model.API_VERSION, "kind": model.KIND}
+            own = {**reference, "name": item["metadata"]["name"]}
+            self._take(history, time, {"verb": "delete", "objectRef": own, "responseObject": deleted})
+        if "items" in answer or model.KIND not in ("Pod", "Node"):
+            return
+        if model.KIND == "Pod" and "Selector=" not in event.get("requestURI", "Selector="):
+            history.delete_namespace(time, reference["namespace"])
+        else:
+            self._drops[f"deletecollection without the deleted objects: {LEVEL}"] += 1
 
-    def _node(self, verb: str, reference: Mapping[str, Any], found: Any, time: float, request: Any) -> None:
-        name = str(reference.get("name") or (found.name if isinstance(found, Node) else ""))
-        life, event = self.lives.setdefault(name, {}), {"node": name, "time": time}
-        if verb == "create" and "leave" in life and name in self.nodes:
-            self.node_events.append({**event, "time": life.pop("leave"), "kind": NodeEventKind.REMOVE})
-            self.node_events.append({**event, "kind": NodeEventKind.ADD})
-        elif verb == "create":
-            self.lives[name] = {"join": time}
-        elif verb == "delete":
-            life["leave"] = time
-        if isinstance(found, Node) and (found.status.allocatable or found.status.capacity):
-            if name not in self.nodes:
-                self.nodes[name] = self._latest[name] = _before_patch(found, request) if verb == "patch" else found
-            self.node_events += [event | change for change in node_differences(self._latest[name], found)]
-            self._latest[name] = found
+    def _node(self, history: History, time: float, verb: str, name: str, request: Json, whole: Json | None) -> None:
+        known = history.node_state(name)
+        if whole is None and verb != "delete":
+            whole = request if request.get("kind") == "Node" else known and _patched(known, request)
+        if whole and known is None and verb == "patch" and at(request, "spec.unschedulable"):
+            # The node first appears when it is drained, so it was schedulable until then.
+            history.update_node(time, _patched(whole, {"spec": {"unschedulable": None}}))
+        if whole:
+            history.update_node(time, whole, joined=time if verb == "create" else None)
+        else:
+            history.has_older |= known is None and verb != "create"
+        if verb == "delete":
+            history.delete_node(time, name)
 
-    def _pod(self, verb: str, key: str, pod: Pod, time: float) -> None:
-        if verb == "create" or key not in self._pods:
-            if pod.status.phase in ENDS:
-                return
-            if verb != "create":
-                self.changes["there before the log began: run times are what was left"] += 1
-            submit = time if verb == "create" else self._begin or time
-            row = self._pods[key] = self.table.add_pod(pod.to_dict(), submit, pinned=verb == "create")
-            row.start = submit if pod.spec.node_name else None
-        elif pod.spec.node_name and self._pods[key].start is None:
-            self.changes["binding not in the log: started at the first update that names a node"] += 1
-            self._pods[key].start, self._pods[key].node = time, pod.spec.node_name
-        if pod.status.phase in ENDS:
-            self._end(key, time, ENDS[pod.status.phase])
-        elif verb == "delete":
-            self._end(key, time, "killed")
-
-    def _end(self, key: str, time: float, state: str) -> None:
-        """Record a pod's end. Only a deletion is superseded by a later event."""
-        row = self._pods[key]
-        if row.start is None:
-            row.end, row.state = time, "pending"
-        elif row.state in (None, "killed"):
-            row.end, row.state = time, state
+    def _pod(self, history: History, time: float, event: Mapping[str, Any], request: Json, whole: Json | None) -> None:
+        reference, verb = event["objectRef"], event["verb"]
+        subresource = reference.get("subresource")
+        named = picked(reference, ("namespace", "name", "uid"))
+        if subresource == "eviction":  # its own uid is not the pod's
+            named.pop("uid", None)
+        elif uid := at(request, "metadata.uid") or at(request, "preconditions.uid"):
+            named["uid"] = uid
+        pod = whole or {"metadata": named, **picked(request, ["status"] if subresource == "status" else [])}
+        if subresource == "binding":
+            history.bind_pod(time, pod, at(request, "target.name"))
+        elif verb == "create" and not subresource:
+            if whole:
+                history.create_pod(time, whole)
+            else:
+                self._drops["pods without their spec: " + LEVEL] += 1
+        else:
+            if whole:
+                history.find_pod(time, whole)
+            elif not history.knows(pod):
+                history.has_older = True
+            history.update_pod(time, pod, is_deletion=verb == "delete" or subresource == "eviction")
 
 
-FORMAT = file_format(
-    "audit-log",
-    "Audit log of a Kubernetes api-server",
-    _variants,
-    _read,
-    files="*audit*.log, *audit*.jsonl",
-    missing="there is no folder {} with audit logs",
-)
+def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
+    """Return the nodes and unfinished pods of a snapshot, and give its other objects to ``record``."""
+    if path.is_file():
+        refuse_known_file(path, "kubectl")
+    manifests = [found.to_dict() for found in read_dump(path, record)]
+    for kind in ("Node", "Pod"):
+        if not any(found["kind"] == kind for found in manifests):
+            raise InputError(
+                f"holds no {kind}s", where=str(path), hint=f"use `ksched snapshot`, or: {export_command()}"
+            )
+    for found in manifests:
+        record.objects.add(found)
+    return [one for one in manifests if one["kind"] in ("Node", "Pod") and at(one, "status.phase") not in END_STATES]
+
+
+def audit_format(initial: Path | None = None) -> TraceFormat:
+    """Define the format, for logs that begin with the state in the snapshot ``initial``."""
+    return file_format(
+        "audit-log",
+        "Audit log of a Kubernetes api-server",
+        _variants,
+        partial(_read, initial=initial),
+        files="*audit*.log, *audit*.jsonl",
+        missing="there is no folder {} with audit logs",
+    )
+
+
+FORMAT = audit_format()

@@ -23,6 +23,7 @@ from ksched.traces.schema import EndState, Quality
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
+NO_START = "run time counted from submission, waits included: no start"
 _NODE_MILLICORES = 8000
 """A multi-node job may ask for one core and all the memory of each node, which has at least this much CPU."""
 _DROP_HINT = "correct it, or leave out such rows with --drop-faulty or from_jobs(..., drop_faulty=True)"
@@ -279,7 +280,7 @@ class JobRows:
         self._drop_never_started(seconds)
         given = ~np.isnan(seconds)
         waited = ended & ~given & ~self.started & ~self.before
-        self.changed(waited, "run time counted from submission, waits included: no start")
+        self.changed(waited, NO_START)
         self.has_run = given | ended
         self.run = np.where(given, np.rint(np.where(given, seconds, 0) * US_PER_S).astype(np.int64), observed)
         self.changed(~self.has_run, UNKNOWN_RUN, Quality.NO_END)

@@ -21,7 +21,7 @@ from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
 from ksched.objects.manifests import parse
 from ksched.traces.build import table_of
 from ksched.traces.jobs import from_jobs
-from ksched.traces.jobs.job_rows import UNKNOWN_RUN
+from ksched.traces.jobs.job_rows import NO_START, UNKNOWN_RUN
 from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS, Inventory, export_command
@@ -124,6 +124,7 @@ class ClusterRecord:
         name: str,
         manifest: Mapping[str, Any],
         node_events: Sequence[Mapping[str, Any]] = (),
+        end: float | None = None,
     ) -> Trace:
         """Build the trace.
 
@@ -133,14 +134,14 @@ class ClusterRecord:
             name: The trace's name.
             manifest: Fields of its manifest.
             node_events: Rows of that table, with a ``node`` name and a Unix ``time``.
+            end: The Unix time until which the cluster was observed, if that is after its last change.
         """
         if not self.pods:
             raise InputError("holds no pods to replay", where=name)
         if not (nodes or self._keep_selectors):
             self.warn(f"there are no Nodes, so they are proposed and selectors are left out; run: {export_command()}")
-        return _Builder(self, nodes, drops_selectors=not (nodes or self._keep_selectors)).trace(
-            name, manifest, node_events
-        )
+        builder = _Builder(self, nodes, drops_selectors=not (nodes or self._keep_selectors))
+        return builder.trace(name, manifest, node_events, end)
 
 
 class _Builder:
@@ -262,7 +263,9 @@ class _Builder:
 
     # -- tables -----------------------------------------------------------------------------------------------
 
-    def trace(self, name: str, manifest: Mapping[str, Any], node_events: Sequence[Mapping[str, Any]]) -> Trace:
+    def trace(
+        self, name: str, manifest: Mapping[str, Any], node_events: Sequence[Mapping[str, Any]], end: float | None
+    ) -> Trace:
         specs = list(map(self._spec, self._pods))
         nodes = pd.DataFrame([{**node_sizes(node), **life} for node, life in self._nodes])
         trace = from_jobs(
@@ -286,8 +289,11 @@ class _Builder:
             self._lacks("CSINodes", "a node can attach any number of volumes", *_STORAGE)
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
-        changes = {reason: count for reason, count in trace.manifest.changes.items() if reason != UNKNOWN_RUN}
-        facts = {"notes": (*trace.manifest.notes, *self._record.warnings), "changes": changes}
+        changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
+        facts: Json = {"notes": (*trace.manifest.notes, *self._record.warnings), "changes": changes}
+        if end is not None:
+            observed = round((end - min(pod.submit for pod in self._pods)) * 1e6)
+            facts["t_end_us"] = max(trace.manifest.t_end_us, observed)
         return Trace.from_tables(trace.manifest.model_copy(update=facts), tables, trace.where)
 
     def _job_table(self, specs: Sequence[SpecColumns]) -> pd.DataFrame:

@@ -40,6 +40,16 @@ def recorded_owner(kind: str, namespace: str, name: str, selector: Json, labels:
     }
 
 
+def _has_queue(manifest: Mapping[str, Any]) -> bool:
+    return QUEUE_NAME in (at(manifest, "metadata.labels") or ())
+
+
+def is_needed(manifest: Mapping[str, Any]) -> bool:
+    """Return whether an import reads this object. Jobs and Deployments matter only to Kueue."""
+    kind = manifest.get("kind")
+    return kind in KINDS and (kind not in ("Job", "Deployment") or _has_queue(manifest))
+
+
 class Inventory:
     """The latest state of each object, reduced."""
 
@@ -50,10 +60,10 @@ class Inventory:
 
     def add(self, manifest: Mapping[str, Any]) -> None:
         """Add or replace an object. Kinds that no import reads are ignored."""
-        kind, has_queue = manifest.get("kind"), QUEUE_NAME in (at(manifest, "metadata.labels") or ())
-        if kind not in KINDS or (kind in ("Job", "Deployment") and not has_queue):
+        if not is_needed(manifest):
             return
-        self.has_queues |= has_queue
+        kind = manifest["kind"]
+        self.has_queues |= _has_queue(manifest)
         key = "" if kind in _CLUSTER_SCOPED else namespace_of(manifest), at(manifest, "metadata.name") or ""
         if at(manifest, "status.phase") not in ("Released", "Lost") or key not in self._objects[kind]:
             self._objects[kind][key] = reduced_object(manifest)

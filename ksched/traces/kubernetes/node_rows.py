@@ -7,11 +7,26 @@ from typing import Any
 
 from ksched.objects import Node
 from ksched.objects.gpu import GPU_RESOURCES, node_devices
+from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amount
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
 from ksched.traces.nodes import CORDON_TAINT
 from ksched.traces.schema import NodeEventKind
+
+_CONDITION_TAINTS = tuple(
+    f"node.kubernetes.io/{name}"
+    for name in ("not-ready", "unreachable", "disk-pressure", "memory-pressure", "pid-pressure", "network-unavailable")
+)
+
+
+def usable_node(node: Node) -> Node:
+    """Cordon a node that is not ready or is under pressure, since a replay's kubelet would clear its taints."""
+    ready = condition_of(node.status.conditions, "Ready")
+    taints = tuple(taint for taint in node.spec.taints if taint.key not in _CONDITION_TAINTS)
+    if len(taints) == len(node.spec.taints) and (ready is None or ready.status == "True"):
+        return node
+    return node.replaced(spec=node.spec.replaced(taints=taints, unschedulable=True))
 
 
 def extended_resources(amounts: Mapping[str, int]) -> list[Json] | None:

@@ -1,0 +1,112 @@
+"""Reader of the files that ``ksched record`` writes: a header, then one JSON object per line.
+
+Each line has a ``type`` and a Unix ``time``. ADDED, MODIFIED and DELETED come from a watch and LISTED from a list, all
+with an ``object``. Only the first line of a pod has its whole spec. A MARK says that the recorder was up to date, and
+a GAP that it was not, from ``since`` on. ``versions`` are the resource versions from which a recorder continues.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from ksched.common import nouns
+from ksched.common.times import format_timestamp
+from ksched.errors import InputError
+from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.history import History, dated
+from ksched.traces.kubernetes.log_lines import TORN, is_torn, numbered_lines, reading
+from ksched.traces.kubernetes.reduction import Json
+from ksched.traces.trace import Trace
+
+VERSION = "ksched.dev/recording/v1"
+"""The value of ``format`` in the header."""
+_HINT = "expected a file that `ksched record` wrote"
+reading_line = partial(reading, what="a line of a recording", hint=_HINT)
+
+
+def recorded_lines(path: Path) -> Iterator[tuple[int, Json | None]]:
+    """Yield each line with its number, starting with the header. A last line that is cut off is None."""
+    for position, (number, text) in enumerate(numbered_lines(path)):
+        with reading_line(path, number):
+            line = None if is_torn(number, text) else dict(json.loads(text))
+        if position == 0 and (found := (line or {}).get("format")) != VERSION:
+            is_newer = str(found).startswith(VERSION.rpartition("/")[0])
+            problem = f"has the unknown format {found}" if is_newer else "is not a recording"
+            raise InputError(problem, where=f"{path}:{number}", hint="upgrade ksched" if is_newer else _HINT)
+        yield number, line
+
+
+def _read(path: Path, variant: str) -> Trace:
+    history: History | None = None
+    gaps: dict[float, float] = {}
+    for number, line in recorded_lines(path):
+        with reading_line(path, number):
+            if line is None:
+                assert history is not None
+                history.drops[TORN] += 1
+                continue
+            time = float(line["time"])
+            history = history or History(time, ClusterRecord())
+            history.end = max(history.end, time)
+            if line["type"] == "GAP":
+                gaps[float(line["since"])] = time
+            elif line["type"] not in ("HEADER", "MARK"):
+                _take(history, time, line)
+    if history is None or not history.record.pods:
+        raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {path}")
+    if gaps:
+        history.record.warn(_gap_warning(gaps))
+    return history.trace(variant, {"source": "recording of a Kubernetes cluster", **provenance(__name__, path)})
+
+
+def _take(history: History, time: float, line: Mapping[str, Any]) -> None:
+    """Apply a change. After a gap it is seen late, so the object's own timestamps count."""
+    change, found = line["type"], line["object"]
+    if change not in ("ADDED", "MODIFIED", "DELETED", "LISTED"):
+        raise ValueError(change)
+    meta = found["metadata"]
+    created = dated(time, seconds(meta.get("creationTimestamp")))
+    if found["kind"] == "Node" and change == "DELETED":
+        history.delete_node(time, meta["name"])
+    elif found["kind"] == "Node":
+        joined = {"ADDED": created, "LISTED": seconds(meta.get("creationTimestamp"))}.get(change)
+        history.update_node(time, found, joined=joined)
+    elif found["kind"] == "Pod":
+        if change == "ADDED":
+            history.create_pod(created, found)
+        elif "apiVersion" in found:
+            history.find_pod(time, found)
+        if change != "DELETED" and "deletionTimestamp" in meta and found["status"].get("phase") == "Pending":
+            time = dated(time, seconds(meta["deletionTimestamp"]) - meta.get("deletionGracePeriodSeconds", 0))
+        history.update_pod(time, found, is_deletion=change == "DELETED")
+    elif change != "DELETED":
+        history.record.objects.add(found)
+
+
+def _gap_warning(gaps: Mapping[float, float]) -> str:
+    spans: list[tuple[float, float]] = []
+    for since, until in sorted(gaps.items()):
+        if spans and since <= spans[-1][1]:
+            since, until = spans[-1][0], max(until, spans.pop()[1])
+        spans.append((since, until))
+    longest = sorted(sorted(spans, key=lambda span: span[0] - span[1])[:3])
+    named = ", ".join(f"{b - a:,.0f} s from {format_timestamp(datetime.fromtimestamp(a, UTC))}" for a, b in longest)
+    return (
+        f"the recording has {nouns.count(len(spans), 'gap')} ({'the longest: ' if spans[3:] else ''}{named}): "
+        "pods that came and went within one may be missing, and the times of deletions in it are estimates"
+    )
+
+
+FORMAT = file_format(
+    "recording",
+    "A Kubernetes cluster as ksched record wrote it",
+    named_files("*recording*.jsonl", "*recording*.jsonl.gz"),
+    _read,
+    files="*recording*.jsonl",
+)

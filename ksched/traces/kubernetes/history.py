@@ -1,0 +1,253 @@
+"""Turn the changes of a cluster's pods and nodes into a trace. Audit logs and recordings share these rules.
+
+- A pod is submitted when it is created and starts when it is bound. One that is older than the history is submitted at
+  its beginning.
+- It ends when its containers finished, or else with the last step of its deletion, since it holds its node until the
+  kubelet has stopped it. A pod that is deleted while pending never ran.
+- Pods are told apart by their uids, because a StatefulSet reuses names.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from ksched.objects import Node
+from ksched.objects.manifests import parse
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.node_rows import node_differences, usable_node
+from ksched.traces.kubernetes.reduction import Json, at, namespace_of
+from ksched.traces.kubernetes.states import END_STATES, bound_at, finished_at, node_essence, node_state, requests_of
+from ksched.traces.schema import NodeEventKind
+from ksched.traces.trace import Trace
+
+Manifest = Mapping[str, Any]
+_RESOLUTION_S = 2
+"""Objects have timestamps in whole seconds, so the time of an event that is this close to one is more precise."""
+
+
+def dated(time: float, stamp: float) -> float:
+    """Return when a change that was observed at ``time`` happened, given the object's own ``stamp`` or NaN."""
+    return stamp if abs(time - stamp) > _RESOLUTION_S else time
+
+
+@dataclass(slots=True)
+class _Pod:
+    """A pod's row. Its end can still move until it ``is_closed``."""
+
+    row: RecordedPod
+    uid: str | None
+    created: float
+    requests: int
+    is_closed: bool = False
+
+
+@dataclass(slots=True)
+class _Node:
+    """A node's states, each with its time, and the times at which it joined and left, alternately."""
+
+    steps: list[float]
+    states: list[tuple[float, Json]] = field(default_factory=list)
+
+    @property
+    def is_there(self) -> bool:
+        return len(self.steps) % 2 == 1
+
+
+class History:
+    """The pods and nodes of a cluster from ``begin`` to ``end``, in Unix seconds. Memory grows with their number.
+
+    The changes of each object must arrive in order. ``has_older`` is whether one existed before the first of them.
+    """
+
+    def __init__(self, begin: float, record: ClusterRecord) -> None:
+        self.record = record
+        self.begin = self.end = begin
+        self.drops: Counter[str] = Counter()
+        self.has_older = False
+        self._by_uid: dict[str, _Pod] = {}
+        self._by_name: dict[tuple[str, str], _Pod] = {}
+        self._all: list[_Pod] = []
+        self._bindings: dict[tuple[str, str], tuple[float, str | None]] = {}
+        """Those of pods that are not known yet."""
+        self._nodes: dict[str, _Node] = {}
+
+    # -- pods -------------------------------------------------------------------------------------------------
+
+    def knows(self, manifest: Manifest) -> bool:
+        """Return whether this pod or node has appeared."""
+        if manifest.get("kind") == "Node":
+            return manifest["metadata"]["name"] in self._nodes
+        return self._find(manifest) is not None
+
+    def _find(self, manifest: Manifest) -> _Pod | None:
+        uid = manifest["metadata"].get("uid")
+        found = self._by_uid.get(uid) or self._by_name.get(_key(manifest))
+        return None if found is None or (uid and found.uid and uid != found.uid) else found
+
+    def create_pod(self, time: float, manifest: Manifest) -> None:
+        """Add a pod as it was created."""
+        if manifest["metadata"].get("uid") not in self._by_uid:
+            pod = self._add(manifest, max(time, self.begin), pinned=True)
+            if node := at(manifest, "spec.nodeName"):
+                pod.row.start, pod.row.node = pod.row.submit, node
+
+    def find_pod(self, time: float, manifest: Manifest) -> None:
+        """Add a pod whose creation was not observed, unless it is known or had ended before the history began."""
+        if self._find(manifest) is not None:
+            return
+        if at(manifest, "status.phase") in END_STATES and not finished_at(manifest) > self.begin:
+            return
+        created = seconds(manifest["metadata"].get("creationTimestamp"))
+        row = self._add(manifest, min(created, time) if created > self.begin else self.begin, pinned=False).row
+        if not created > self.begin:
+            self.has_older = True
+            self.record.changes["there before the history began: run times are what was left"] += 1
+        if row.start is None and (node := at(manifest, "spec.nodeName")):
+            bound = bound_at(manifest)
+            row.start, row.node = max(min(bound, time), row.submit) if bound > row.submit else row.submit, node
+
+    def _add(self, manifest: Manifest, submit: float, *, pinned: bool) -> _Pod:
+        key, meta = _key(manifest), manifest["metadata"]
+        if (earlier := self._by_name.get(key)) is not None and earlier.row.end is None:
+            self._end(earlier, submit, "killed")
+        row, created = self.record.add_pod(manifest, submit, pinned=pinned), seconds(meta.get("creationTimestamp"))
+        pod = _Pod(row, meta.get("uid"), created if created < submit else submit, hash(repr(requests_of(manifest))))
+        self._by_name[key] = pod
+        self._all.append(pod)
+        if pod.uid:
+            self._by_uid[pod.uid] = pod
+        if (binding := self._bindings.pop(key, None)) and binding[0] > submit - _RESOLUTION_S:
+            row.start, row.node = max(binding[0], submit), binding[1]
+        return pod
+
+    def bind_pod(self, time: float, manifest: Manifest, node: str | None) -> None:
+        """Start a pod. Only the metadata of ``manifest`` is read."""
+        pod = self._find(manifest)
+        if pod is None or (pod.is_closed and not manifest["metadata"].get("uid")):
+            self._bindings[_key(manifest)] = time, node
+        elif not pod.is_closed:
+            pod.row.start, pod.row.node = max(time, pod.row.submit), node
+
+    def update_pod(self, time: float, manifest: Manifest, *, is_deletion: bool = False) -> None:
+        """Apply a later state of a known pod, which may have only the fields that changed."""
+        pod = self._find(manifest)
+        if pod is None or pod.is_closed:
+            return
+        row, phase = pod.row, at(manifest, "status.phase")
+        if row.start is None and (node := at(manifest, "spec.nodeName")):
+            row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
+        if (requests := requests_of(manifest)) and hash(repr(requests)) != pod.requests:
+            self.record.warn("pods that were resized in place keep their first requests")
+        was_deleted = row.end is not None
+        if phase in END_STATES or (is_deletion and not row.restarts and _has_stopped(manifest)):
+            is_stopped = was_deleted or (row.restarts and phase == "Succeeded") or phase not in END_STATES
+            finished = finished_at(manifest)
+            is_held = is_deletion and row.restarts and is_stopped
+            is_plausible = finished > (row.start or row.submit) - _RESOLUTION_S
+            end = dated(time, finished) if is_plausible and not is_held else time
+            self._end(pod, end, "killed" if is_stopped else END_STATES[phase])
+            pod.is_closed = True
+        elif is_deletion or manifest["metadata"].get("deletionTimestamp"):
+            self._end(pod, max(time, row.end or time), "killed")
+
+    def delete_namespace(self, time: float, namespace: str) -> None:
+        """Delete all pods of a namespace."""
+        for (own, _), pod in self._by_name.items():
+            if own == namespace and pod.row.end is None:
+                self._end(pod, time, "killed")
+
+    def _end(self, pod: _Pod, time: float, state: str) -> None:
+        row = pod.row
+        row.end, row.state = max(time, row.start or row.submit), "pending" if row.start is None else state
+        pod.is_closed = row.start is None
+
+    # -- nodes ------------------------------------------------------------------------------------------------
+
+    def node_state(self, name: str) -> Json | None:
+        """Return the latest state of a node."""
+        node = self._nodes.get(name)
+        return node.states[-1][1] if node and node.states else None
+
+    def update_node(self, time: float, manifest: Manifest, *, joined: float | None = None) -> None:
+        """Apply a state of a node. ``joined`` is when it was created, if this is its first state."""
+        name, state = manifest["metadata"]["name"], node_state(manifest)
+        node = self._nodes.get(name)
+        if node is None:
+            first = seconds(manifest["metadata"].get("creationTimestamp")) if joined is None else joined
+            is_new = first > self.begin or (joined is not None and first == self.begin)
+            node = self._nodes[name] = _Node([min(first, time) if is_new else -math.inf])
+            self.has_older |= not is_new
+        elif joined is not None and not node.is_there:
+            time = max(joined, node.steps[-1])
+            node.steps.append(time)
+        has_size = "allocatable" in state["status"] or "capacity" in state["status"]
+        if has_size and (not node.states or node_essence(state) != node_essence(node.states[-1][1])):
+            parse(state, lenient=True)
+            node.states.append((time, state))
+
+    def delete_node(self, time: float, name: str) -> None:
+        """Remove a node."""
+        node = self._nodes.get(name)
+        if node is not None and node.is_there:
+            node.steps.append(max(time, node.steps[-1], self.begin))
+
+    def _node_events(self, name: str, node: _Node, states: list[Node]) -> Iterator[Json]:
+        for number, time in enumerate(node.steps[1 : None if node.is_there else -1]):
+            yield {"node": name, "time": time, "kind": NodeEventKind.ADD if number % 2 else NodeEventKind.REMOVE}
+        for (time, _), old, new in zip(node.states[1:], states, states[1:], strict=False):
+            yield from ({"node": name, "time": time, **change} for change in node_differences(old, new))
+
+    # -- the trace --------------------------------------------------------------------------------------------
+
+    def unknown_nodes(self) -> list[str]:
+        """List the nodes that pods ran on, and that never appeared with their size."""
+        return sorted(name for name in {pod.row.node for pod in self._all} if name and not self.node_state(name))
+
+    def trace(self, name: str, manifest: Manifest) -> Trace:
+        """Build the trace, with these fields in its manifest."""
+        if self._bindings:
+            self.drops["bindings of pods whose creation is not in the log"] += len(self._bindings)
+        nodes, events = [], []
+        for own, node in self._nodes.items():
+            if states := _parsed_states(node):
+                life = {"join": node.steps[0]} if node.steps[0] >= self.begin else {}
+                nodes.append((states[0], life if node.is_there else life | {"leave": node.steps[-1]}))
+                events += self._node_events(own, node, states)
+        if nodes and (names := self.unknown_nodes()):
+            self.record.warn(f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})")
+        self.record.pods = [pod.row for pod in sorted(self._all, key=self._order)]
+        events.sort(key=lambda event: event["time"])
+        facts = {**manifest, "drops": dict(self.drops)}
+        return self.record.trace(nodes, name=name, manifest=facts, node_events=events, end=self.end)
+
+    def _order(self, pod: _Pod) -> tuple[float, bool, bool, float]:
+        """Submit the initial pods that were running first, and of those the ones that few nodes may suit."""
+        row = pod.row
+        if pod.created >= self.begin or row.submit > self.begin:
+            return row.submit, True, True, row.submit
+        is_free = row.spec.keys().isdisjoint(("volumes", "nodeSelector", "affinity"))
+        return row.submit, row.start != row.submit, is_free, pod.created
+
+
+def _key(manifest: Manifest) -> tuple[str, str]:
+    return namespace_of(manifest), manifest["metadata"].get("name") or ""
+
+
+def _has_stopped(pod: Manifest) -> bool:
+    statuses = at(pod, "status.containerStatuses")
+    return bool(statuses) and all(at(status, "state.terminated") for status in statuses)
+
+
+def _parsed_states(node: _Node) -> list[Node]:
+    """Parse a node's states. A trace cannot add a resource, so one from a device plugin counts from the start."""
+    later: Json = {}
+    parsed = []
+    for _, state in reversed(node.states):
+        status = state["status"]
+        later = later | (status.get("allocatable") or status["capacity"])
+        parsed.append(usable_node(Node.model_validate({**state, "status": {**status, "allocatable": later}})))
+    return parsed[::-1]

@@ -1,0 +1,74 @@
+"""The parts of a pod's or node's manifest that matter to a history. They change rarely, unlike the whole."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+from ksched.traces.kubernetes.cluster_record import seconds
+from ksched.traces.kubernetes.reduction import Json, at, picked
+
+END_STATES = {"Succeeded": "finished", "Failed": "failed"}
+"""The state in a trace, by final phase."""
+IDENTITY = ("name", "namespace", "uid", "creationTimestamp")
+_STATUSES = ("containerStatuses", "initContainerStatuses")
+
+
+def requests_of(pod: Mapping[str, Any]) -> list[list[tuple[str, str]]]:
+    """List the requests of each container."""
+    containers = at(pod, "spec.containers") or ()
+    return [sorted(((one.get("resources") or {}).get("requests") or {}).items()) for one in containers]
+
+
+def _scheduled(pod: Mapping[str, Any]) -> list[Json]:
+    conditions = at(pod, "status.conditions") or ()
+    return [one for one in conditions if one.get("type") == "PodScheduled" and one.get("status") == "True"]
+
+
+def bound_at(pod: Mapping[str, Any]) -> float:
+    """Return when a pod says that it got its node, in Unix seconds; NaN if it does not."""
+    return seconds(next((one.get("lastTransitionTime") for one in _scheduled(pod)), at(pod, "status.startTime")))
+
+
+def finished_at(pod: Mapping[str, Any]) -> float:
+    """Return when the last container of a pod finished, in Unix seconds; NaN if none says so."""
+    statuses = (status for field in _STATUSES for status in at(pod, f"status.{field}") or ())
+    stamps = filter(None, (at(status, "state.terminated.finishedAt") for status in statuses))
+    return max(map(seconds, stamps), default=math.nan)
+
+
+def pod_state(pod: Mapping[str, Any]) -> Json:
+    """Reduce a pod to what can change: its node, its requests, its end and its deletion."""
+    status = picked(pod.get("status"), ("phase", "startTime"))
+    status["conditions"] = [picked(one, ("type", "status", "lastTransitionTime")) for one in _scheduled(pod)]
+    for field in _STATUSES:
+        ends = [at(one, "state.terminated.finishedAt") for one in at(pod, f"status.{field}") or ()]
+        status[field] = [{"state": {"terminated": {"finishedAt": end}} if end else {}} for end in ends if any(ends)]
+    containers = [{"resources": {"requests": dict(requests)}} for requests in requests_of(pod)]
+    return {
+        "kind": "Pod",
+        "metadata": picked(pod["metadata"], (*IDENTITY, "deletionTimestamp", "deletionGracePeriodSeconds")),
+        "spec": {**picked(pod.get("spec"), ["nodeName"]), "containers": containers},
+        "status": picked(status, status),
+    }
+
+
+def node_state(node: Mapping[str, Any]) -> Json:
+    """Reduce a node to its labels, taints, size and what else the scheduler reads, without conditions."""
+    status = picked(node.get("status"), ("allocatable", "capacity", "images", "declaredFeatures"))
+    if version := at(node, "status.nodeInfo.kubeletVersion"):
+        status["nodeInfo"] = {"kubeletVersion": version}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": picked(node["metadata"], (*IDENTITY, "labels")),
+        "spec": {key: value for key, value in picked(node.get("spec"), ("taints", "unschedulable")).items() if value},
+        "status": status,
+    }
+
+
+def node_essence(node: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the parts of a :func:`node_state` whose changes a trace keeps."""
+    status = node["status"]
+    return node["metadata"].get("labels"), node["spec"], status.get("allocatable") or status.get("capacity")
