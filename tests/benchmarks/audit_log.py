@@ -45,7 +45,11 @@ def pod_events(number, rng):
     owner = f"job-{number}" if is_job else f"web-{number // 200}"
     labels = {"app": f"app-{number // 200}", "team": "data"}
     if is_job:
-        labels |= {f"{p}{k}": v for p in ("", "batch.kubernetes.io/") for k, v in [("job-name", owner), ("controller-uid", uid)]}
+        labels |= {
+            f"{p}{k}": v
+            for p in ("", "batch.kubernetes.io/")
+            for k, v in [("job-name", owner), ("controller-uid", uid)]
+        }
     reference = {"apiVersion": "batch/v1" if is_job else "apps/v1", "kind": "Job" if is_job else "ReplicaSet"}
     meta = {"name": f"{owner}-{number:x}", "namespace": f"team-{number // 200 % 20}", "uid": uid, "labels": labels}
     meta |= {"creationTimestamp": stamp(time), "managedFields": MANAGED}
@@ -53,7 +57,9 @@ def pod_events(number, rng):
     requests = {"cpu": f"{rng.randint(1, 8) * 250}m", "memory": f"{rng.randint(1, 4)}Gi"}
     main = {"name": "main", "image": f"example.com/app-{number % 30}", "env": ENV, "resources": {"requests": requests}}
     spec = {"containers": [main], "restartPolicy": "Never" if is_job else "Always", "priority": 0}
-    spec["volumes"] = [{"name": f"kube-api-access-{uid[:5]}", "projected": {"sources": [{"configMap": {"name": "ca"}}]}}]
+    spec["volumes"] = [
+        {"name": f"kube-api-access-{uid[:5]}", "projected": {"sources": [{"configMap": {"name": "ca"}}]}}
+    ]
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": {"phase": "Pending"}}
     yield event(time, "create", "pods", meta, requestObject=pod, responseObject=pod)
     spec["nodeName"] = f"node-{rng.randrange(NODES)}"

@@ -8,6 +8,7 @@ a GAP that it was not, from ``since`` on. ``versions`` are the resource versions
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
@@ -45,6 +46,7 @@ def recorded_lines(path: Path) -> Iterator[tuple[int, Json | None]]:
 def _read(path: Path, variant: str) -> Trace:
     history: History | None = None
     gaps: dict[float, float] = {}
+    caught_up = -math.inf
     for number, line in recorded_lines(path):
         with reading_line(path, number):
             if line is None:
@@ -55,9 +57,9 @@ def _read(path: Path, variant: str) -> Trace:
             history = history or History(time, ClusterRecord())
             history.end = max(history.end, time)
             if line["type"] == "GAP":
-                gaps[float(line["since"])] = time
+                gaps[float(line["since"])] = caught_up = time
             elif line["type"] not in ("HEADER", "MARK"):
-                _take(history, time, line)
+                _take(history, time, line, caught_up)
     if history is None or not history.record.pods:
         raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {path}")
     if gaps:
@@ -65,8 +67,8 @@ def _read(path: Path, variant: str) -> Trace:
     return history.trace(variant, {"source": "recording of a Kubernetes cluster", **provenance(__name__, path)})
 
 
-def _take(history: History, time: float, line: Mapping[str, Any]) -> None:
-    """Apply a change. After a gap it is seen late, so the object's own timestamps count."""
+def _take(history: History, time: float, line: Mapping[str, Any], caught_up: float) -> None:
+    """Apply a change. If it was in a gap, the last of which ended at ``caught_up``, the object's timestamps date it."""
     change, found = line["type"], line["object"]
     if change not in ("ADDED", "MODIFIED", "DELETED", "LISTED"):
         raise ValueError(change)
@@ -82,8 +84,9 @@ def _take(history: History, time: float, line: Mapping[str, Any]) -> None:
             history.create_pod(created, found)
         elif "apiVersion" in found:
             history.find_pod(time, found)
-        if change != "DELETED" and "deletionTimestamp" in meta and found["status"].get("phase") == "Pending":
-            time = dated(time, seconds(meta["deletionTimestamp"]) - meta.get("deletionGracePeriodSeconds", 0))
+        deleted = seconds(meta.get("deletionTimestamp")) - meta.get("deletionGracePeriodSeconds", 0)
+        if deleted < (time if change == "LISTED" else caught_up):
+            time = dated(time, deleted)
         history.update_pod(time, found, is_deletion=change == "DELETED")
     elif change != "DELETED":
         history.record.objects.add(found)

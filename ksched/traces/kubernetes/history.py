@@ -112,8 +112,9 @@ class History:
 
     def _add(self, manifest: Manifest, submit: float, *, pinned: bool) -> _Pod:
         key, meta = _key(manifest), manifest["metadata"]
-        if (earlier := self._by_name.get(key)) is not None and earlier.row.end is None:
-            self._end(earlier, submit, "killed")
+        if (earlier := self._by_name.get(key)) is not None:  # a name is free only when its pod is gone
+            self._end(earlier, min(submit, earlier.row.end or submit), earlier.row.state or "killed")
+            earlier.is_closed = True
         row, created = self.record.add_pod(manifest, submit, pinned=pinned), seconds(meta.get("creationTimestamp"))
         pod = _Pod(row, meta.get("uid"), created if created < submit else submit, hash(repr(requests_of(manifest))))
         self._by_name[key] = pod
