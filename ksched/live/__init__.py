@@ -1,1 +1,1 @@
-"""A policy in a real cluster: the modelled scheduler over a real api-server, and an extender of kube-scheduler."""
+"""A real cluster: the modelled scheduler over its api-server, an extender of kube-scheduler, and a recorder."""

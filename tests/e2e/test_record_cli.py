@@ -16,7 +16,7 @@ from ksched.objects import Node, Pod
 from ksched.traces import load_trace
 from ksched.traces.schema import EndState
 
-from .test_snapshot_cli import NODE, POD
+from .test_snapshot_cli import ANNOTATIONS, NODE, POD
 
 pytestmark = pytest.mark.slow
 
@@ -69,6 +69,7 @@ def stamp(seconds):
 
 def pod(name, node=None, phase="Pending", created=None, **status):
     meta = POD["metadata"] | {"name": name, "uid": f"{name}{created}", "creationTimestamp": created and stamp(created)}
+    meta["annotations"] = ANNOTATIONS
     return POD | {"metadata": meta, "spec": POD["spec"] | {"nodeName": node}, "status": {"phase": phase, **status}}
 
 

@@ -35,10 +35,9 @@ def numbered_lines(path: Path) -> Generator[tuple[int, bytes]]:
     with opened(path) as file:
         encoding = json.detect_encoding(file.read(4))
         file.seek(len(codecs.BOM_UTF8) if encoding == "utf-8-sig" else 0)
-        lines: Iterable[bytes] = file
-        if not encoding.startswith("utf-8"):  # as PowerShell redirects output
-            lines = (line.encode() for line in io.TextIOWrapper(file, encoding, errors="replace"))
-        yield from ((number, line) for number, line in enumerate(lines, 1) if not line.isspace())
+        with io.TextIOWrapper(file, encoding, errors="replace") as text:  # PowerShell redirects output as UTF-16
+            lines: Iterable[bytes] = file if encoding.startswith("utf-8") else map(str.encode, text)
+            yield from ((number, line) for number, line in enumerate(lines, 1) if not line.isspace())
 
 
 def is_torn(number: int, line: bytes) -> bool:

@@ -147,6 +147,7 @@ def test_a_node_keeps_its_changes_but_not_its_heartbeats(convert):
         event(25, "patch", node("a"), "status", {"status": {"conditions": [{"type": "Ready"}]}}),
         event(30, "delete", node("a"), request={}),
         event(40, "create", node("a", 40)),
+        event(40, "patch", node("a"), "status", {"status": {"allocatable": {"nvidia.com/gpu": "2"}}}),
     )
     events = [(row["t"] / 1e6, row["kind"]) for row in trace.table("node_events").to_pylist()]
     assert events == [(10, NodeEventKind.UNTAINT), (30, NodeEventKind.REMOVE), (40, NodeEventKind.ADD)]
