@@ -29,9 +29,10 @@ def record(
     Uses only kubectl get, and needs the verbs get, list and watch. Secrets and ConfigMaps are never fetched.
     """
     from ksched.common import nouns
-    from ksched.common.times import SECOND, parse_duration
+    from ksched.common.times import parse_duration
     from ksched.live.kubectl import get_command
     from ksched.live.recorder import Recorder
+    from ksched.units import SECOND
 
     try:
         duration_s = math.inf if duration is None else parse_duration(duration) / SECOND

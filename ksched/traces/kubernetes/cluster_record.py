@@ -179,7 +179,7 @@ class _Builder:
         for (namespace, name, is_static), pods in groups.items():
             pods.sort(key=lambda pod: pod.submit)
             ends = [pod.end for pod in pods if pod.end is not None]
-            life = {
+            life: Json = {
                 "submit": pods[0].submit,
                 "start": pods[0].submit,
                 "end": max(ends) if len(ends) == len(pods) else None,

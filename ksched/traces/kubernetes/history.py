@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from ksched.errors import InputError
 from ksched.objects import Node
 from ksched.objects.manifests import parse
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
@@ -112,6 +113,8 @@ class History:
 
     def _add(self, manifest: Manifest, submit: float, *, pinned: bool) -> _Pod:
         key, meta = _key(manifest), manifest["metadata"]
+        if wrong := [label for label, value in (meta.get("labels") or {}).items() if not isinstance(value, str)]:
+            raise InputError(f"Pod: metadata.labels.{wrong[0]}: must be a string")
         if (earlier := self._by_name.get(key)) is not None:  # a name is free only when its pod is gone
             self._end(earlier, min(submit, earlier.row.end or submit), earlier.row.state or "killed")
             earlier.is_closed = True
@@ -212,7 +215,7 @@ class History:
         """Build the trace, with these fields in its manifest."""
         if self._bindings:
             self.drops["bindings of pods whose creation is not in the log"] += len(self._bindings)
-        nodes, events = [], []
+        nodes, events = [], list[Json]()
         for own, node in self._nodes.items():
             if states := _parsed_states(node):
                 life = {"join": node.steps[0]} if node.steps[0] >= self.begin else {}

@@ -102,7 +102,7 @@ class Inventory:
         shared = dict(reduce(lambda left, more: left & more.items(), labels[1:], {*labels[0].items()}))
         shared = {key: shared[key] for key in sorted(shared) if key not in _PER_POD_LABELS}
         inferred = shared if kind == "ReplicationController" else {"matchLabels": shared}
-        selector = at(self.get(kind, namespace, name), "spec.selector") or (inferred if shared else None)
+        selector: Json | None = at(self.get(kind, namespace, name), "spec.selector") or (inferred if shared else None)
         if selector is None:
             return None
         required = selector if kind == "ReplicationController" else selector.get("matchLabels") or {}

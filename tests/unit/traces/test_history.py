@@ -226,7 +226,15 @@ def test_a_last_line_that_is_cut_off_is_dropped(tmp_path, encoding):
     assert ([life[3] for life in lives(trace)], trace.manifest.drops) == ([6.7, 5.2], {log_lines.TORN: 1})
 
 
-@pytest.mark.parametrize("broken", [pod("p", 1, cpu="much"), pod("p", 1, containers=7), node("b", taints=3)])
+@pytest.mark.parametrize(
+    "broken",
+    [
+        pod("p", 1, cpu="much"),
+        pod("p", 1, containers=7),
+        node("b", taints=3),
+        pod("p", 1, owner=REPLICA | {"name": None}),
+    ],
+)
 def test_a_malformed_object_is_reported_with_its_line(convert, broken):
     with pytest.raises(InputError) as caught:
         convert(event(0, "create", node("a")), event(1, "create", broken))
