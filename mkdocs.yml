@@ -81,6 +81,7 @@ nav:
       - guides/public-traces.md
       - guides/editing-traces.md
       - guides/capacity.md
+      - guides/cluster-capacity.md
       - guides/cluster-history.md
   - Experiments:
       - guides/python.md

@@ -31,7 +31,7 @@ def snapshot(
         bool, typer.Option("--full", help="Keep environments, commands, probes and all annotations of the pods.")
     ] = False,
 ) -> None:
-    """Export a cluster's scheduling state for ksched explain -f.
+    """Export a cluster's scheduling state for ksched capacity, compare and explain -f.
 
     Uses only kubectl get. Secrets and ConfigMaps are never fetched.
     """

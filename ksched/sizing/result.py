@@ -12,6 +12,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.common import nouns
+from ksched.common.encoding import printable
 from ksched.report.charts.figure import PALETTE, Figure, csv_data
 from ksched.report.page.numbers import scale
 from ksched.sizing.targets import Point, Target
@@ -136,7 +137,7 @@ class Capacity:
         lines += [f"! {text}" for text in dict.fromkeys(warnings)]
         for policy in self.answers:
             lines += ["", *self._table(policy)]
-        return "\n".join(lines)
+        return printable("\n".join(lines))
 
     def _sentence(self, policy: str) -> str:
         answer, points = self.answers[policy], self.points[policy]

@@ -26,7 +26,7 @@ from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
 from ksched.sizing.pool_search import PoolSearch
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.traces import Trace
-from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.remarks import remarks
@@ -129,8 +129,7 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
     if cordoned := [node.name for pool in cluster.pools for node in pool.nodes if node.spec.unschedulable]:
         yield f"cordoned or unready nodes take no pods, and are the first to go: {named(cordoned)}"
     if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
-        command = export_command("poddisruptionbudgets")
-        yield f"there are no PodDisruptionBudgets; if the cluster has some, use `ksched snapshot`, or: {command}"
+        yield f"there are no PodDisruptionBudgets; if the cluster has some, {EXPORT}"
     if cluster.drain and (bare := [one.pod.key for one in cluster.replicas if one.workload.startswith("Pod ")]):
         yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
     if survive == "zone" and (strict := list(_strictly_spread(cluster))):

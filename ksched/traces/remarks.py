@@ -6,7 +6,7 @@ from ksched.common import nouns
 from ksched.traces.dependencies import dependency_warnings
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
-from ksched.traces.schema import CLUSTER_WARNING, POD_FIELD_WARNING, WARNING, ReplayMode
+from ksched.traces.schema import REPEATED_BY_RUNS, WARNING, ReplayMode
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
@@ -38,8 +38,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
     reported = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
-    repeated = (POD_FIELD_WARNING, CLUSTER_WARNING)
-    reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(repeated)]
+    reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(REPEATED_BY_RUNS)]
     if not there_at_start(trace).any():
         text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []

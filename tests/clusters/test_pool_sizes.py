@@ -185,3 +185,16 @@ def test_a_comparison_leads_with_the_nodes_freed_and_never_with_a_policy_that_le
     assert [comparison.mean("default", "cluster", name) for name in names] == [2, 0, 25, 50]
     assert finding(comparison).startswith("best-fit frees 5 of 6 nodes and leaves no replica pending; default frees 2")
     assert "100% of its replicas on one node (25% in the snapshot)" in finding(comparison)
+
+
+def test_a_size_that_depends_on_the_order_of_arrival_comes_with_a_larger_one(tmp_path):
+    """Oldest first, each node gets 3 + 1 cores. Small pods that come first leave no room for a large one."""
+    dump = Dump()
+    nodes = dump.pool("apps", 8)
+    for size in (3000, 1000):
+        for number in range(6):
+            dump.deployment(f"d{size}-{number}", [nodes[number]], cpu=size)
+    found = ksched.capacity(["BestFit"], dump.write(tmp_path), progress=False)
+    answer = found.answers["BestFit"]
+    assert answer.value == 6 < answer.in_any_order["apps"] <= 8
+    assert f"plan for {answer.in_any_order['apps']} in apps" in repr(found)

@@ -102,8 +102,13 @@ def test_every_recorded_column_is_described_with_its_type(results: Path, name: s
 
 @pytest.mark.slow
 def test_every_recorded_table_is_described(results: Path) -> None:
-    """A generated trace has no recorded schedule; test_operator_files checks that table."""
-    assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {"recorded", "never_ran"}
+    """A generated trace has no recorded schedule and is no cluster; other tests check those tables."""
+    assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {
+        "recorded",
+        "never_ran",
+        "node_replicas",
+        "service_spread",
+    }
 
 
 @pytest.mark.slow

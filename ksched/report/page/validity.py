@@ -18,6 +18,7 @@ from ksched.report.page.headlines import Column, ordered, rows_of
 from ksched.report.page.numbers import capitalised, listed, row_scale, scale
 from ksched.report.page.terms import row_name
 from ksched.report.statistics.intervals import CALIBRATED_FROM
+from ksched.traces.schema import REPEATED_BY_RUNS
 
 _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 
@@ -65,7 +66,8 @@ def _of_imports(comparison: Comparison) -> list[str]:
     found = []
     for name, imported in comparison.results.plan.get("imports", {}).items():
         warned = [note for note in imported["notes"] if note.startswith("warning: ")]
-        found += [f"Trace {name}: {note.removeprefix('warning: ')}." for note in warned]
+        own = [note for note in warned if not note.startswith(REPEATED_BY_RUNS)]
+        found += [f"Trace {name}: {note.removeprefix('warning: ')}." for note in own]
         if others := [note for note in imported["notes"] if note not in warned]:
             found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in others))
     return found

@@ -153,10 +153,12 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
     if not applied:
         return trace
+    # The recording of a cluster goes on after its last pod event.
+    keeps_end = "objects" in tables and edits.load == 1 and edits.begin is None and edits.to is None
     changed = {
         "edits": (*manifest.edits, *applied),
         "t_start_us": int(column(tables["pods"], "t_submit").min()),
-        "t_end_us": last_time(tables["pods"]),
+        "t_end_us": max(last_time(tables["pods"]), manifest.t_end_us if keeps_end else 0),
         "content_hash": None,
         "generator": None,
     }

@@ -24,7 +24,7 @@ from ksched.traces.formats.raw_files import file_format, provenance, stem
 from ksched.traces.known_files import refuse_known_file
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.history import History
-from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.log_lines import (
     TORN,
     Line,
@@ -288,9 +288,7 @@ def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
     manifests = [found.to_dict() for found in read_dump(path, record)]
     for kind in ("Node", "Pod"):
         if not any(found["kind"] == kind for found in manifests):
-            raise InputError(
-                f"holds no {kind}s", where=str(path), hint=f"use `ksched snapshot`, or: {export_command()}"
-            )
+            raise InputError(f"holds no {kind}s", where=str(path), hint=EXPORT)
     for found in manifests:
         record.objects.add(found)
     return [one for one in manifests if one["kind"] in ("Node", "Pod") and at(one, "status.phase") not in END_STATES]

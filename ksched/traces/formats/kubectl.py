@@ -12,21 +12,17 @@ from pathlib import Path
 from ksched.errors import InputError
 from ksched.objects import Job, KubeObject, ManifestWarning, Node, Pod, UnknownFieldWarning, read_manifests
 from ksched.objects.daemons import belongs_to_node
-from ksched.objects.machinery.meta import condition_of
 from ksched.objects.manifests import no_collections
 from ksched.objects.wellknown import FINISHED
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
-from ksched.traces.kubernetes.inventory import export_command
+from ksched.traces.kubernetes.inventory import EXPORT
+from ksched.traces.kubernetes.node_rows import usable_node
 from ksched.traces.kubernetes.reduction import CLAIM, at, namespace_of, selected_labels
 from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
-_CONDITION_TAINTS = tuple(
-    f"node.kubernetes.io/{name}"
-    for name in ("not-ready", "unreachable", "disk-pressure", "memory-pressure", "pid-pressure", "network-unavailable")
-)
 
 
 def read_dump(path: Path, record: ClusterRecord) -> list[KubeObject]:
@@ -46,9 +42,9 @@ def _read(path: Path, variant: str) -> Trace:
     record, drops = ClusterRecord(), Counter[str]()
     objects = read_dump(path, record)
     pods = [found for found in objects if isinstance(found, Pod)]
-    nodes = [_usable(found) for found in objects if isinstance(found, Node)]
+    nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
-        raise InputError("holds no Pods", where=str(path), hint=f"use `ksched snapshot`, or: {export_command()}")
+        raise InputError("holds no Pods", where=str(path), hint=EXPORT)
     for found in objects:
         if not isinstance(found, Pod | Node):
             record.objects.add(found.to_dict())
@@ -96,15 +92,6 @@ def _reason_to_drop(pod: Pod) -> str | None:
     return None
 
 
-def _usable(node: Node) -> Node:
-    """Cordon a node that is not ready or is under pressure, since a replay's kubelet would clear its taints."""
-    ready = condition_of(node.status.conditions, "Ready")
-    taints = tuple(taint for taint in node.spec.taints if taint.key not in _CONDITION_TAINTS)
-    if len(taints) == len(node.spec.taints) and (ready is None or ready.status == "True"):
-        return node
-    return node.replaced(spec=node.spec.replaced(taints=taints, unschedulable=True))
-
-
 def _is_tied(pod: dict[str, object], record: ClusterRecord, holders: Counter[tuple[str, str]]) -> bool:
     """Return whether a pod, or one of its volumes, selects a label that only the pod's node has."""
     sources = [pod]
@@ -120,12 +107,10 @@ def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) ->
     namespaces = {pod.namespace or "default" for pod in pods}
     is_exported = any(node.status.node_info is not None for node in nodes)
     if is_exported and len(namespaces) == 1 and namespaces != {"kube-system"}:
-        record.warn(
-            f"all Pods are of namespace {namespaces.pop()}, but others use the nodes too; run: {export_command()}"
-        )
+        record.warn(f"all Pods are of namespace {namespaces.pop()}, but others use the nodes too; {EXPORT}")
     unknown = {pod.spec.node_name for pod in pods if pod.status.phase not in FINISHED} - {node.name for node in nodes}
     if nodes and (names := sorted(filter(None, unknown))):
-        record.warn(f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]}); run: {export_command()}")
+        record.warn(f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]}); {EXPORT}")
 
 
 FORMAT = file_format(

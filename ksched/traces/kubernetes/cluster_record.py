@@ -24,7 +24,7 @@ from ksched.traces.jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START, UNKNOWN_RUN
 from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
-from ksched.traces.kubernetes.inventory import SERVICE_OWNERS, Inventory, export_command
+from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
 from ksched.traces.kubernetes.pod_specs import SpecColumns, kubelet_warnings, queue_columns, spec_columns
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
@@ -50,7 +50,6 @@ from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
 _NODE_BOUND = ("DaemonSet", "Node")
-_STORAGE = ("persistentvolumeclaims", "persistentvolumes", "storageclasses", "csinodes")
 
 
 def seconds(time: str | None) -> float:
@@ -139,7 +138,7 @@ class ClusterRecord:
         if not self.pods:
             raise InputError("holds no pods to replay", where=name)
         if not (nodes or self._keep_selectors):
-            self.warn(f"there are no Nodes, so they are proposed and selectors are left out; run: {export_command()}")
+            self.warn(f"there are no Nodes, so they are proposed and selectors are left out; {EXPORT}")
         builder = _Builder(self, nodes, drops_selectors=not (nodes or self._keep_selectors))
         return builder.trace(name, manifest, node_events, end)
 
@@ -240,10 +239,10 @@ class _Builder:
         if key not in self._columns:
             volumes = [one for one in spec.get("volumes", ()) if self._is_known(pod, one)]
             if "priority" not in spec and spec.get("priorityClassName") and not self._classes:
-                self._lacks("PriorityClasses", "pods without a priority have the lowest", "priorityclasses")
+                self._lacks("PriorityClasses", "pods without a priority have the lowest")
             columns = spec_columns({**spec, "volumes": volumes}, meta.get("labels", {}), self._classes)
             if '"namespaceSelector":{"' in (columns.template or "") and not self._objects.every("Namespace"):
-                self._lacks("Namespaces", "a namespaceSelector sees only their names", "namespaces")
+                self._lacks("Namespaces", "a namespaceSelector sees only their names")
             self._columns[key] = columns._replace(template=None) if self._drops_selectors else columns
         return self._columns[key]
 
@@ -253,13 +252,13 @@ class _Builder:
             return True
         namespace, claim = self._metadata[pod.metadata]["namespace"], volume[CLAIM].get("claimName", "")
         if missing := self._objects.missing_storage(namespace, claim, is_pending=pod.node is None):
-            self._lacks(missing, "pods are placed without the zones of their volumes", *_STORAGE)
+            self._lacks(missing, "pods are placed without the zones of their volumes")
             return False
         self._claims.append((namespace, claim))
         return True
 
-    def _lacks(self, kinds: str, effect: str, *resources: str) -> None:
-        self._record.warn(f"{kinds} are missing, so {effect}; use `ksched snapshot`, or: {export_command(*resources)}")
+    def _lacks(self, kinds: str, effect: str) -> None:
+        self._record.warn(f"{kinds} are missing, so {effect}; {EXPORT}")
 
     # -- tables -----------------------------------------------------------------------------------------------
 
@@ -286,7 +285,7 @@ class _Builder:
         namespaces = (meta["namespace"] for meta in self._metadata.values())
         objects = [*self._objects.needed(namespaces, self._claims), *self._owners()]
         if any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
-            self._lacks("CSINodes", "a node can attach any number of volumes", *_STORAGE)
+            self._lacks("CSINodes", "a node can attach any number of volumes")
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}

@@ -16,11 +16,12 @@ SERVICE_OWNERS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "Replicatio
 """The controllers whose pods run until they are deleted and are spread by default, with their API versions."""
 _CLUSTER_SCOPED = ("Namespace", "PriorityClass", "PersistentVolume", "StorageClass", "CSINode", "CSIDriver")
 _PER_POD_LABELS = ("controller-revision-hash", "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
-
-
-def export_command(*resources: str) -> str:
-    """Return the command that writes a dump with these resources beside nodes and pods."""
-    return f"kubectl get {','.join(('nodes', 'pods', *resources))} -A -o json > cluster.json"
+EXPORT = (
+    "use `ksched snapshot`, or: kubectl get nodes,pods,namespaces,services,replicasets,statefulsets,daemonsets,"
+    "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes "
+    "-A -o json > cluster.json"
+)
+"""How to get a whole dump. It names every kind, since the new file replaces the old one."""
 
 
 def recorded_uid(kind: str, namespace: str, name: str) -> str:

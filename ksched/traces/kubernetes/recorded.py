@@ -17,7 +17,7 @@ from ksched.objects.daemons import DaemonNodes, daemon_tolerations
 from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
-from ksched.traces.kubernetes.inventory import SERVICE_OWNERS, export_command, recorded_owner, recorded_uid
+from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
@@ -35,7 +35,7 @@ def require_nodes(trace: Trace) -> None:
     """Raise InputError if a cluster's nodes were not in its dump, and no edit has given it others."""
     if trace.nodes["details"].null_count and not trace.manifest.edits:
         where = next((file.name for file in trace.manifest.source_files), trace.where)
-        raise InputError("holds no Nodes", where=where, hint=f"use `ksched snapshot`, or: {export_command()}")
+        raise InputError("holds no Nodes", where=where, hint=EXPORT)
 
 
 def workload_titles(trace: Trace) -> list[str]:

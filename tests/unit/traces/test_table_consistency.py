@@ -256,7 +256,6 @@ def test_line_breaks_in_sacct_fields_keep_rows_and_line_numbers(tmp_path, field,
     [
         ("1 100 -1 600 4" + " -1" * 13 + "\n", "traces convert swf"),
         ("ClusterName=a\nNodeName=n[1-4] CPUs=16\n", "sinfo -N"),
-        ('{\n "apiVersion": "v1", "items": []}', "traces convert kubectl"),
         ('{"kind":"Event","apiVersion":"audit.k8s.io/v1"}\n', "traces convert audit-log"),
         ("NODELIST|CPUS\nn1|4\n", "--nodes"),
     ],
