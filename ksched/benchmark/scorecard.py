@@ -16,9 +16,7 @@ import pandas as pd
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite, load_suite
 from ksched.common.encoding import printable
 from ksched.report import statistics
-from ksched.report.analysis.collection import collect
 from ksched.report.analysis.comparison import SIGNIFICANT
-from ksched.report.analysis.estimates import Estimate, of_replay
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.work import WorkBySeed, shortfall
@@ -36,14 +34,12 @@ _FLOOR_S = 1.0
 class Measurements:
     """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
 
-    If the replicates are windows of one replay, ``whole`` has each policy's value over all of it, and ``estimates``
-    each baseline's difference from the candidate.
+    If the replicates are windows of one replay, ``whole`` has each policy's value over all of it.
     """
 
     values: Mapping[str, Sequence[float]]
     work: Mapping[str, WorkBySeed]
     whole: Mapping[str, float] = field(default_factory=dict)
-    estimates: Mapping[str, Estimate] = field(default_factory=dict)
 
     def did_less(self, policy: str, other: str) -> bool:
         """Return whether a policy completed less work than another."""
@@ -76,12 +72,10 @@ class Measurements:
         own, other = self.logs(policy), self.logs(baseline)
         if np.array_equal(own, other, equal_nan=True):
             return EQUAL, math.nan, math.nan
-        if self.whole:
-            gain, (_, *percent) = self.estimates[baseline].found, self.estimates[baseline].relative
-            low, high = (1 + bound / 100 for bound in percent)  # NaN if the ratio is unbounded
-        else:
-            gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
-            low, high = math.exp(gain.low), math.exp(gain.high)
+        if self.whole:  # the speed-up is exact for the trace, and its windows are not independent
+            return UNTESTED, math.nan, math.nan
+        gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
+        low, high = math.exp(gain.low), math.exp(gain.high)
         if math.isnan(gain.low):
             return UNTESTED, low, high
         return WIN if gain.low > 0 else LOSS if gain.high < 0 else UNDECIDED, low, high
@@ -103,13 +97,8 @@ def measure(results: Results, scenario: Scenario) -> Measurements:
     work = measured.work()[workload] if scenario.needs_equal_work else {}
     if not grid.continuous:
         return Measurements(values, work)
-    collected = collect(grid, {scenario.metric: objective}, diagnose=False)
-    estimates = {
-        policy: of_replay(grid, collected, objective, "", (policy, workload), _confidence(policies))
-        for policy in grid.policies[1:]
-    }
     whole = dict.fromkeys(policies, math.nan) | {key.policy: mean for key, mean in measured.means().items()}
-    return Measurements(values, work, whole, estimates)
+    return Measurements(values, work, whole)
 
 
 def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:

@@ -53,3 +53,6 @@ RawData = Annotated[
     Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces; default: $KSCHED_DATA.")
 ]
 Force = Annotated[bool, typer.Option("--force", help="Overwrite an existing trace.")]
+Verbose = Annotated[
+    bool, typer.Option("--verbose", "-v", help="Print all warnings and main metrics, and the policies.")
+]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.text import Text
 
+from ksched.cli.options import Verbose
 from ksched.common.terminal import Console
 from ksched.errors import InputError, PluginError
 
@@ -37,6 +38,7 @@ def report(
     figure_width: Annotated[
         float | None, typer.Option(metavar="INCHES", help="Width of the figure files.", show_default="3.33, one column")
     ] = None,
+    verbose: Verbose = False,
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.report import compare, find_metric, open_results, write_report
@@ -52,10 +54,10 @@ def report(
         comparison = compare(open_results(directory), baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
-    printed = _print_table(comparison, None if baseline is None else [])
+    printed = _print_table(comparison, verbose, None if baseline is None else [])
     # Another baseline needs new simulations, which must not delay the verdict.
     divergence = _divergence(directory, comparison.compared[0], baseline) if baseline is not None else None
-    for line in divergence_lines(comparison, divergence or []):
+    for line in divergence_lines(comparison, divergence or []) if verbose else ():
         Console().print(line, width=printed.width)
     with Console(stderr=True).status("drawing the report"):
         page = write_report(
@@ -70,48 +72,49 @@ def report(
         Console().print(f"\npublished: {beside.sentence()} {beside.left_out()}".rstrip(), highlight=False)
     _print_page(page)
     _raise_failed_metrics(comparison)
-    has_defaults = baseline is None and published is None and figure_width is None and figures and not own
+    has_defaults = (
+        baseline is None and published is None and figure_width is None and figures and not own and not verbose
+    )
     if has_defaults and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed)
 
 
-def report_if_changed(directory: Path, *, figures: bool | None = None, jobs: int = 1) -> None:
+def report_if_changed(directory: Path, *, figures: bool | None = None, jobs: int = 1, verbose: bool = False) -> None:
     """Print the verdict, then find the first divergences and write the report; or print its cached summary.
 
     Args:
         directory: The result directory.
         figures: Whether to write figure files; by default, only to replace existing ones.
         jobs: The number of processes that look for divergences.
+        verbose: Whether to print the full summary, which is not cached.
     """
     from ksched.inspection.divergence import divergences
     from ksched.report import compare, open_results, write_report
-    from ksched.report.cache import Printed, is_cacheable, load_summary, store_summary
+    from ksched.report.cache import is_cacheable, load_summary, store_summary
     from ksched.report.page.terminal import divergence_lines
 
     has_figures = (directory / "report" / "figures").is_dir()
-    before = None if figures and not has_figures else load_summary(directory)
+    before = None if verbose or (figures and not has_figures) else load_summary(directory)
     if before is not None:
         if before.width == _width(Console()):
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
-            _print_table(compare(open_results(directory)))
+            _print_table(compare(open_results(directory)), verbose)
         _print_page(directory / "report" / "index.html")
         return
     with Console(stderr=True).status("reading results"):
         comparison = compare(open_results(directory))
-    printed = _print_table(comparison, [])
+    printed = _print_table(comparison, verbose, [])
     with Console(stderr=True).status("finding where the policies diverge"):
         lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
-    console = Console(record=True)
-    for line in lines:
-        console.print(line, width=printed.width)
+    for line in lines if verbose else ():
+        Console().print(line, width=printed.width)
     with Console(stderr=True).status("writing the report"):
         page = write_report(directory, comparison=comparison, figures=has_figures if figures is None else figures)
     _print_page(page)
     _raise_failed_metrics(comparison)
-    if is_cacheable(comparison.results.experiment):
-        text = f"{printed.text}\n{console.export_text(styles=True)}".rstrip("\n")
-        store_summary(directory, Printed(text, printed.width))
+    if not verbose and is_cacheable(comparison.results.experiment):
+        store_summary(directory, printed)
 
 
 def _describe_policies(comparison: Comparison) -> None:
@@ -128,14 +131,18 @@ def _width(console: Console) -> int:
     return min(max(console.width, _LEAST_WIDTH), _MOST_WIDTH)
 
 
-def _print_table(comparison: Comparison, divergence: list[dict[str, Any]] | None = None) -> Printed:
+def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[str, Any]] | None = None) -> Printed:
     """Print the comparison; returns what was printed."""
     from ksched.report import comparison_table
     from ksched.report.cache import Printed
+    from ksched.report.page.screen import one_screen
 
     console = Console(record=True)
     width = _width(console)
-    console.print(comparison_table(comparison, width=width, divergence=divergence), width=width)
+    shown = (
+        comparison_table(comparison, width=width, divergence=divergence) if verbose else one_screen(comparison, width)
+    )
+    console.print(shown, width=width)
     return Printed(console.export_text(styles=True).rstrip("\n"), width)
 
 

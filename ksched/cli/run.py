@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import DataFolder
+from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.errors import short_path
@@ -61,12 +61,16 @@ Figures = Annotated[
         show_default="the experiment's key figures",
     ),
 ]
+Draws = Annotated[
+    int | None,
+    typer.Option(min=1, help="For a trace: how many workloads to draw from it.", show_default="12, if it is small"),
+]
 Until = Annotated[
     str | None,
     typer.Option(
         metavar="METRIC=WIDTH",
         help="Run the seeds of the file in order, first ten, then five at a time, until the 95% CI of every "
-        "policy's paired difference is this narrow: 'job wait mean=5%' of the baseline's mean, or 'makespan=60' in the "
+        "policy's typical change is this narrow: 'job wait mean=5%' of the baseline's mean, or 'makespan=60' in the "
         "metric's unit.",
     ),
 ]
@@ -107,31 +111,35 @@ def compare(
     dry_run: DryRun = False,
     yes: Yes = False,
     figures: Figures = None,
+    draws: Draws = None,
+    verbose: Verbose = False,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
-    from ksched.evaluation.run import checked_metrics
+    from ksched.evaluation.run import checked_metrics, why_no_verdict
     from ksched.experiments.executors import default_jobs
     from ksched.report.analysis.precision import parse_target
 
-    plan = _plan(experiment, only, data, yes, replicate=True)
+    plan = _plan(experiment, only, data, yes, replicate=draws or True)
     known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
+    if not only and (obstacle := why_no_verdict(plan)):
+        console.print(f"warning: {obstacle}", highlight=False, markup=False, soft_wrap=True)
     if dry_run:
         _show_plan(plan, output)
         return
-    sweep = _run(
-        plan, output, target, jobs=jobs, executor=executor, profile_plugins=profile_plugins, find_divergences=False
-    )
+    options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
+    sweep = _run(plan, output, target, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
-        report_if_changed(sweep.directory, figures=figures, jobs=jobs or min(default_jobs(), len(plan.selected)))
+        jobs = jobs or min(default_jobs(), len(plan.selected))
+        report_if_changed(sweep.directory, figures=figures, jobs=jobs, verbose=verbose)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
 
 
-def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, replicate: bool = False) -> Plan:
+def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, replicate: bool | int = False) -> Plan:
     from ksched.experiments import load_experiment, make_plan
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS

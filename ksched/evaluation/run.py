@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,8 @@ from ksched.report.metrics.registry import Function, Metric, all_metrics, find_m
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")
+_USUAL_TESTS = 5
+"""The default primary metrics, less the two counts of pods that usually tie."""
 _FEW_PODS = 200
 
 
@@ -78,6 +81,8 @@ def evaluate(
     experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
     checked_metrics(experiment, functions)
     plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
+    if progress and (obstacle := why_no_verdict(plan)):
+        sys.stderr.write(f"warning: {obstacle}\n")
     cache = None
     if output is None:  # a directory for each call, so that earlier results stay valid
         cache = scratch_folder() / "runs"
@@ -94,6 +99,22 @@ def evaluate(
 
         write_exports(sweep.directory)
     return Evaluation(sweep, functions)
+
+
+def why_no_verdict(plan: Plan) -> str:
+    """Say why the replicates of a comparison are too few for a verdict; "" if they are enough, or there is one."""
+    from ksched.report.page.validity import NEEDS_DRAWS, unreachable
+
+    replicates = [spec.config.get("replicate") or {} for spec in plan.selected]
+    seeds = plan.experiment.axis_values[SEED]
+    is_compared = any(len(values) > 1 for name, values in plan.experiment.axis_values.items() if name != SEED)
+    if not is_compared or len(seeds) < 2 or all(spec.trace["mode"] == "snapshot" for spec in plan.selected):
+        return ""
+    if all("windows" in one for one in replicates):
+        return NEEDS_DRAWS
+    count = len(seeds) - any("resampled" in one for one in replicates)
+    tests = len(plan.experiment.document.data.get("primary", ())) or _USUAL_TESTS
+    return unreachable(count, tests, replicates[0].get("kind", "seed"))
 
 
 def _is_small(plan: Plan) -> bool:

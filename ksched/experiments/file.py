@@ -156,15 +156,19 @@ class ExperimentKeys(Options):
 FILE = "experiment.yaml"
 
 
-def load_experiment(path: Path | str, *, replicate: bool = False, data: Path | None = None) -> Experiment:
+def load_experiment(path: Path | str, *, replicate: bool | int = False, data: Path | None = None) -> Experiment:
     """Read an experiment file, or take a trace for one that compares shipped policies on it.
 
-    With ``replicate``, the latter uses windows or draws if the trace, found under ``data``, allows it.
+    With ``replicate``, the latter uses windows or draws if the trace, found under ``data``, allows it. A number
+    asks for so many draws.
     Raises InputError that names file, line and dotted path of what is wrong.
     """
     path = Path(path)
     file = path / FILE if path.is_dir() else path
     if file.exists() and not is_cluster_dump(path):
+        if not isinstance(replicate, bool):
+            hint = f"write 'replicates: {{draws: {replicate}}}' under 'trace'"
+            raise InputError("--draws applies to a trace, not to an experiment file", where=str(file), hint=hint)
         if file.suffix not in (".yaml", ".yml"):
             refuse_known_file(file, "experiment")
         document = read_document(file, "experiment file")

@@ -13,14 +13,14 @@ from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import suggest_replicates
-from ksched.traces.trace import MANIFEST
+from ksched.traces.trace import MANIFEST, Trace, valid
 
 _EXPERIMENT = """\
 # Shipped policies on one trace. To change them or add your own, copy this file and edit it.
 name: {name}
 question: How long do the pods of this trace wait, and how evenly are nodes used, under different policies?
 baseline: {{policy: default}}
-
+{primary}
 axes:
   policy:
     # kube-scheduler's default profile. GpuShare places GPU pods device by device.
@@ -34,7 +34,7 @@ axes:
     best-fit:
       score: {{BestFit: 1}}
       plugins: [GpuShare]
-{seeds}
+{more}{seeds}
 trace: {trace}
 """
 _OF_CLUSTER = """\
@@ -54,6 +54,18 @@ axes:
 {seeds}
 trace: {trace}
 """
+_QUEUE_POLICIES = """\
+    # Jobs start strictly in the order of submission.
+    fifo:
+      plugins: [Fifo, GpuShare]
+    # The same, but a later job may start if it does not delay the first.
+    backfill:
+      plugins: [Fifo, Backfill, GpuShare]
+    # The shortest estimated run time first.
+    shortest-first:
+      plugins: [ShortestJobFirst, GpuShare]
+"""
+_DRAWS = 12
 _QUESTIONS = {
     "snapshot": "How many nodes does tighter packing free, and how much does it concentrate services?",
     "timestamp": "How long do pods wait, and how are nodes used, under tighter packing?",
@@ -64,11 +76,14 @@ _TIE_BREAK_SEEDS = """\
 """
 
 
-def experiment_of_trace(path: Path, *, replicate: bool = False, data: Path | None = None) -> tuple[str, Path] | None:
+def experiment_of_trace(
+    path: Path, *, replicate: bool | int = False, data: Path | None = None
+) -> tuple[str, Path] | None:
     """Return the text of an experiment on a trace, and the folder of its paths; None if ``path`` names no trace.
 
     A trace is a folder, a cluster dump, or a name that :func:`ksched.traces.load_trace` knows. With ``replicate``,
-    seeds select windows or draws where the trace allows it.
+    seeds select windows or draws where the trace allows it, and batch jobs get queue policies too. A number asks for
+    so many draws.
     """
     name = str(path)
     fragment: dict[str, object]
@@ -81,15 +96,30 @@ def experiment_of_trace(path: Path, *, replicate: bool = False, data: Path | Non
     else:
         return None
     seeds, trace = _TIE_BREAK_SEEDS, load_trace(path, data=data)
-    if replicate and (options := suggest_replicates(trace)):
+    if not isinstance(replicate, bool):
+        fragment["replicates"], seeds = {"draws": replicate}, ""
+    elif replicate and (options := suggest_replicates(trace, _DRAWS, resample=True)):
         fragment["replicates"], seeds = options, ""
+    more = primary = ""
+    if replicate and not is_cluster(trace) and _has_batch_jobs(trace):
+        has_limits = bool(valid(trace.workloads, "requested_runtime_us").all())
+        fragment["replay"] = {"estimates": "requested" if has_limits else "run-time"}
+        more = _QUEUE_POLICIES if has_limits else _QUEUE_POLICIES.replace("backfill:", "backfill-oracle:")
+        more = more if has_limits else more.replace("shortest-first:", "shortest-oracle:")
+        primary = "primary: [job_wait_mean, job_wait_p99]\n"
     clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
     parts = {"name": json.dumps(clean), "seeds": seeds, "trace": json.dumps(fragment)}
     if not is_cluster(trace):
-        return _EXPERIMENT.format(**parts), folder
+        return _EXPERIMENT.format(**parts, more=more, primary=primary), folder
     if trace.manifest.replay_mode == "snapshot":
         require_nodes(trace)
     version = version_of_nodes(cluster_nodes(trace))
     kubernetes = f'kubernetes: "{version}"\n' if version else ""
     question = _QUESTIONS.get(trace.manifest.replay_mode, _QUESTIONS["timestamp"])
     return _OF_CLUSTER.format(**parts, kubernetes=kubernetes, question=question), folder
+
+
+def _has_batch_jobs(trace: Trace) -> bool:
+    """Return whether a trace is one of timed jobs that nearly all have a run time."""
+    is_timed = trace.manifest.replay_mode == "timestamp"
+    return is_timed and trace.manifest.generator is None and bool(valid(trace.pods, "run_us").mean() > 0.9)

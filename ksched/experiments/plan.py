@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
-from ksched.experiments.file import Experiment
+from ksched.experiments.file import SEED, AxisValue, Experiment
 from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
 from ksched.experiments.policy import (
     PolicyFragment,
@@ -43,6 +43,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
+from ksched.traces.replicates import RECORDED_SEED
 
 MANY_CELLS = 10_000
 """A larger sweep is probably a mistake, and needs confirmation."""
@@ -102,20 +103,23 @@ def make_plan(
     data: Path | None = None,
     many: bool = False,
     workloads: Workloads | None = None,
+    only_draws: bool = False,
 ) -> Plan:
     """Resolve an experiment.
 
     ``only`` selects runs as ``axis=value``; ``data`` is where outside traces are; ``many`` confirms more than
-    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. Raises InputError for a mistake in a
-    fragment, a plugin or a trace of a selected run.
+    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. A trace that is resampled is also
+    replayed itself, unless ``only_draws``. Raises InputError for a mistake in a fragment, a plugin or a trace of a
+    selected run.
     """
-    wanted = axis_filter(experiment.axis_values, only)
     total = count_cells(experiment)
     if total > MANY_CELLS and not many:
         raise InputError(
             f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes to confirm"
         )
     resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data))
+    experiment = experiment if only_draws else _with_recorded_seed(experiment, resolver.workloads)
+    wanted = axis_filter(experiment.axis_values, only)
     specs: dict[str, RunSpec] = {}
     cells: dict[str, list[dict[str, str]]] = {}
     unresolved = 0
@@ -136,6 +140,19 @@ def make_plan(
     if not selected:
         raise InputError("no run matches", where="--only", hint="`--dry-run` without --only shows all runs")
     return Plan(experiment, tuple(runs), tuple(selected), unresolved, resolver.imports, resolver.most_pods)
+
+
+def _with_recorded_seed(experiment: Experiment, workloads: Workloads) -> Experiment:
+    """Add the seed that selects a resampled trace itself, if there is such a trace."""
+    seeds = experiment.axes[SEED]
+    if any(one.value == RECORDED_SEED for one in seeds.values) or "draws" not in experiment.document.text:
+        return experiment
+    first = replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=seeds.values[:1])})
+    traces = {canonical_json(cell.trace.data): cell.trace for cell in expand(first)}
+    if not any(map(workloads.is_resampled, traces.values())):
+        return experiment
+    values = (AxisValue(str(RECORDED_SEED), RECORDED_SEED, ()), *seeds.values)
+    return replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=values)})
 
 
 def _shared(cells: list[dict[str, str]]) -> dict[str, str]:

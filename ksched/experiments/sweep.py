@@ -138,6 +138,7 @@ def run_plan(
     profile_plugins: bool = False,
     events: Path | None = None,
     cache: Path | None = None,
+    with_notes: bool = True,
     find_divergences: bool = True,
 ) -> Sweep:
     """Run what a plan selects; see :func:`run_experiment`.
@@ -151,7 +152,7 @@ def run_plan(
     root = Path(output) if output is not None else default_output(plan.experiment.name)
     jobs = jobs or min(default_jobs(), len(plan.selected))
     workers = make_executor(executor, jobs)
-    if progress:
+    if progress and with_notes:
         show_import_notes(plan)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
     with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress) as watcher:

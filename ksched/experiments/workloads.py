@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache, partial
 from pathlib import Path
@@ -24,6 +24,7 @@ from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
+from ksched.traces.edit.resampling import Unit
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -121,8 +122,12 @@ class Workloads:
             raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=fragment.where())
         edits, options = model.edit.located(self._folder), model.replicates
         with _located(fragment):
-            source = self._source(model, seed if options and options.draws else None)
-        trace = self._summary(source, "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True))
+            unit = self._resampled_unit(model)
+            source = self._source(model, seed if options and options.draws and not unit else None)
+            if unit and seed != replicates.RECORDED_SEED:
+                edits = edits.model_copy(update={"draw": abs(seed), "resample": unit})
+        with _located(fragment) if edits.draw and unit else nullcontext():
+            trace = self._summary(source, "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True))
         estimates = model.replay.estimates
         if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
             raise InputError(
@@ -132,13 +137,33 @@ class Workloads:
             )
         whole = RunWorkload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
-            return whole if options is None else self._replicate(whole, options, seed)
+            found = whole if options is None else self._replicate(whole, options, seed)
+        if unit and found.replicate is not None:
+            label = "the trace itself" if seed == replicates.RECORDED_SEED else found.replicate["label"]
+            return replace(found, replicate=found.replicate | {"resampled": unit, "label": label})
+        return found
+
+    def is_resampled(self, fragment: Fragment) -> bool:
+        """Return whether a fragment's draws are resampled from its trace. A mistake is left to :meth:`resolve`."""
+        try:
+            return self._resampled_unit(validated(TraceFragment, fragment)) is not None
+        except InputError:
+            return False
+
+    def _resampled_unit(self, model: TraceFragment) -> Unit | None:
+        options = model.replicates
+        if options is None or not options.draws:
+            return None
+        if options.resample is None and (model.generate or self._generator(self._source(model, None))):
+            return None
+        return options.resample or "days"
 
     def _source(self, model: TraceFragment, draw: int | None) -> str:
         if model.generate is not None:
             return replicates.generated_source(model.generate, draw)
         source = model.name or self._trace_at(model.path or "")
-        return source if draw is None else replicates.generated_source(self._generator(source), draw)
+        generator = None if draw is None else self._generator(source)
+        return source if generator is None else replicates.generated_source(generator, draw)
 
     def _trace_at(self, path: str) -> str:
         """Resolve a path against the experiment's folder. If no such folder exists, treat it as a trace name."""

@@ -75,7 +75,7 @@ class Episodes:
             given = {"replay": replay, "cluster": cluster}
             keys = {"name": "gym", **{key: value for key, value in given.items() if value}}
             experiment = inline_experiment({"agent": policy}, source, nodes, (), Inputs(), keys, CALLER)
-        plan = make_plan(experiment, only=chosen, data=None if data is None else Path(data))
+        plan = make_plan(experiment, only=chosen, only_draws=True, data=None if data is None else Path(data))
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
         if any(run.external for run in self.runs):
             raise InputError("an agent cannot act for an external scheduler", where=CALLER)

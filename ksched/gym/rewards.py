@@ -10,6 +10,7 @@ from functools import cached_property
 from ksched.errors import InputError
 from ksched.framework import Decision
 from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import WorkMeter, did_all_work, shortfall
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
@@ -127,14 +128,22 @@ class OfResults(Reward):
     part: str
 
     def at_end(self, episode: Episode) -> float:
-        """The value over the finished run, with a penalty for less work."""
+        """The value over the finished run, with a penalty for less work and a charge for unmeasured jobs."""
         if not episode.did_less_work():
-            return self._signed(episode.tables)
+            return self._signed(episode.tables) - abs(self._charge(episode))
         reference = self._signed(episode.reference)
         try:
             return _penalized(self._signed(episode.tables), reference)
         except InputError:  # no job ran
             return _penalized(reference, reference)
+
+    def _charge(self, episode: Episode) -> float:
+        def values(run: RunTables) -> tuple[float, Overall | None]:
+            overall = over_all_jobs([self.metric], run).get((self.metric.name, self.part))
+            return self.metric(run).get(self.part, math.nan), overall
+
+        own = values(episode.tables)
+        return 0.0 if own[1] is None else charge(self.metric, {"": own}, {"": values(episode.reference)})
 
     def _signed(self, tables: RunTables) -> float:
         values = self.metric(tables)

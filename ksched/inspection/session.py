@@ -399,7 +399,7 @@ def start_run(
     loaded = load_experiment(experiment)
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
-    plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data))
+    plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data), only_draws=True)
     return RunSession(plan.selected[0])
 
 

@@ -86,7 +86,7 @@ def spec_of_fragments(
         path=file,
         document=_Fragments(fragments, file, cell),
     )
-    return make_plan(experiment, data=None if data is None else Path(data)).selected[0]
+    return make_plan(experiment, data=None if data is None else Path(data), only_draws=True).selected[0]
 
 
 def check_experiment_exists(experiment: Path | str | None) -> None:

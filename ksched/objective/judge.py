@@ -79,7 +79,7 @@ class Judge:
             )
 
     def _simulate(self, experiment: Experiment, label: str, *, keeps_traces: bool = False) -> Grid:
-        plan = make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads)
+        plan = make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads, only_draws=True)
         self.notes = [note for one in plan.imports.values() for note in one.notes]
         runs = []
         for planned in plan.runs:
@@ -118,7 +118,9 @@ class Judge:
             if key.policy == _CANDIDATE and {(key.metric, key.part), (key.metric, "")}.intersection(self._names):
                 means.setdefault(f"{key.metric}.{key.part}".removesuffix("."), []).append(mean)
         metrics = {name: fmean(each) for name, each in means.items()}
-        return Outcome(metrics.get(".".join(self._names[0]).removesuffix("."), math.nan), None, metrics, values)
+        value = metrics.get(".".join(self._names[0]).removesuffix("."), math.nan)
+        charges = measured.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
+        return Outcome(value + fmean(charges.values()), None, metrics, values)
 
     def _check_fairness(self, grid: Grid, measured: Values | None) -> None:
         """Raise InputError if the candidate did less work than the baseline, or did it under other rules."""

@@ -135,6 +135,8 @@ class Capacity:
         for policy, answer in self.answers.items():
             warnings += () if answer.value is None else self.points[policy][answer.value].warnings
         lines += [f"! {text}" for text in dict.fromkeys(warnings)]
+        present = next(iter(self.points.values())).get(self.given)
+        lines += [f"With {self._amount(self.given)}: {present.model_match}"] if present and present.model_match else []
         for policy in self.answers:
             lines += ["", *self._table(policy)]
         return printable("\n".join(lines))

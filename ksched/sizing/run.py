@@ -33,6 +33,8 @@ from ksched.traces.recorded_schedule import never_ran_replicas
 from ksched.traces.replicates import build_trace, suggest_replicates
 from ksched.traces.trace import column
 
+_DRAWS = 5
+"""The draws of a generated trace at each size, unless the experiment has replicates or seeds."""
 _CALLER = "ksched.capacity"
 
 
@@ -182,7 +184,7 @@ class _Study:
         self.notes = [note for one in plan.imports.values() for note in one.notes]
         self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
-        if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace)):
+        if not is_replicated and spec.trace["mode"] == "timestamp" and (suggested := suggest_replicates(trace, _DRAWS)):
             self._trace["replicates"] = suggested
         if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
             self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)

@@ -14,9 +14,12 @@ import numpy as np
 from ksched.accounting import states
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
-from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
+from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.recorded import model_match
+from ksched.report.analysis.unmeasured import is_job_time, over_all_jobs
 from ksched.report.data.results import POLICY_AXIS, Results, RunTables
+from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.registry import Metric
 from ksched.units import SECOND
 
@@ -101,6 +104,8 @@ class Point:
     replicates: tuple[Sample, ...]
     warnings: tuple[str, ...] = ()
     """Those of its first run."""
+    model_match: str = ""
+    """The simulated and the recorded wait, if the trace has one."""
 
     def _meets(self, sample: Sample) -> bool:
         return not sample.unserved and all(map(Target.holds, self.targets, sample.values))
@@ -130,6 +135,8 @@ def measure(
 ) -> Point:
     """Measure a policy's runs. The windows of a replay count together; other replicates are averaged.
 
+    Of a resampled trace, its own replay counts. A job time has to hold for the jobs that are not measured too.
+
     ``excused`` are the replicas, by workload and number, that may stay pending.
 
     Raises:
@@ -145,25 +152,34 @@ def measure(
 
     grid = Grid(results, {POLICY_AXIS: policy})
     first = next(run for run in results.finished if run.axes[POLICY_AXIS] == policy)
-    replays, replicates, unserved = [], [], 0.0
-    for group in grid.replays(grid.workloads[0]):
-        samples = {pair: sample(RunTables(runs[policy])) for pair, runs in group.items()}
-        unserved += max(one.unserved for one in samples.values())
-        pooled, *windows = (one for pair, one in samples.items() if pair != WHOLE_REPLAY)
-        replays.append(pooled)
-        replicates += windows or [pooled]
+    workload, of_jobs = grid.workloads[0], [one.metric for one in targets if is_job_time(one.metric)]
+    replays, replicates, unserved, wholes = [], [], 0.0, []
+    for group in grid.replays(workload):
+        (seed, runs), *windows = group.items()
+        tables = RunTables(runs[policy])
+        own = sample(tables)
+        replicates += [sample(tables.of_window(cells[policy])) for _, cells in windows] or [own]
+        if seed == ALL_WINDOWS or not grid.resampled.get(workload):
+            replays.append(own)
+            unserved += sample(tables.replay.of_window(whole_replay(tables.run))).unserved
+            overall = {key: one.value for key, one in over_all_jobs(of_jobs, tables).items() if one.has_interval}
+            wholes.append([overall.get((one.metric.name, one.part), math.nan) for one in targets])
+    replicates = replicates[1:] if grid.resampled.get(workload) else replicates
     values = np.mean([(*one.values, one.wait) for one in replays], axis=0).tolist()
     for target, value in zip(targets, values, strict=False):
         if math.isnan(value) and not unserved:
             is_timed = first.facts["trace"]["mode"] == "timestamp"
             hint = "choose another metric" if is_timed else "a snapshot has no times: leave out the target"
             raise InputError(f"{target.name} is undefined on this workload", where="target", hint=hint)
-    return Point(
-        targets,
-        Sample(tuple(values[:-1]), unserved, values[-1]),
-        tuple(replicates),
-        tuple(first.facts.get("warnings", ())),
-    )
+    warnings = list(first.facts.get("warnings", ()))
+    for number, (target, whole) in enumerate(zip(targets, np.mean(wholes, axis=0).tolist(), strict=True)):
+        if "<" in target.relation and whole > values[number]:
+            values[number] = whole
+            warnings.append(
+                f"{target.name} is that of the whole replay, since the jobs that are not measured fare worse"
+            )
+    match = model_match([RunTables(runs[policy]) for runs in grid.replays(workload, windows=False)[0].values()], policy)
+    return Point(targets, Sample(tuple(values[:-1]), unserved, values[-1]), tuple(replicates), tuple(warnings), match)
 
 
 def _short_of_replicas(run: RunTables, patience_s: float, excused: Container[tuple[str, int]]) -> int:

@@ -6,7 +6,7 @@ from ksched.common import nouns
 from ksched.traces.dependencies import dependency_warnings
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
-from ksched.traces.schema import REPEATED_BY_RUNS, WARNING, ReplayMode
+from ksched.traces.schema import REPEATED_BY_RUNS, UNKNOWN_RUN, WARNING, ReplayMode
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
@@ -48,6 +48,12 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     if mode == "timestamp":
         reported += dependency_warnings(trace)
         count = int(cut_off(trace)[0].sum())
+        if (
+            UNKNOWN_RUN in trace.manifest.changes
+            and not (valid(trace.pods, "run_us") | valid(trace.pods, "t_end")).any()
+        ):
+            count = 0
+            reported.append("no job has a run time, so none frees its resources; import them with --column run=NAME")
         if count:
             text = f"{count:,} of {trace.pods.num_rows:,} pods have neither a run time nor an end"
             reported.append(f"{text}: they run until the trace ends, and count as censored")

@@ -1,4 +1,4 @@
-"""Replicates that vary the workload: windows of a trace, or fresh draws of a generator."""
+"""Replicates that vary the workload: windows of a trace, or draws from a generator or a recorded trace."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.edit.resampling import Unit
 from ksched.traces.edit.tables import time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.sources import load_trace
@@ -27,7 +28,10 @@ GENERATED = "generate:"
 WARM_UP_SHARE = 0.25
 """The default warm-up of separate or sampled windows, as a share of a window."""
 _SEEDS_APART = 1_000_003
-_SUGGESTED_DRAWS = 5
+RECORDED_SEED = 0
+"""The seed that selects a resampled trace itself."""
+MOST_RESAMPLED = {"workloads": 5000, "pods": 50_000}
+"""The most rows of a trace that is resampled without being asked."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
 
@@ -48,7 +52,15 @@ class ReplicateOptions(Options):
     """Seed *n* selects window or draw *n*, for every policy. Without a ``seed`` key, all of them are run."""
 
     draws: PositiveInt | None = Field(
-        None, le=limits.AXIS_VALUES.maximum, description="how many workloads to draw from the trace's generator"
+        None,
+        le=limits.AXIS_VALUES.maximum,
+        description="how many workloads to draw from the trace's generator, or from a recorded trace, which is then "
+        "also replayed itself as seed 0",
+    )
+    resample: Unit | None = Field(
+        None,
+        description="what the draws resample: blocks of whole days, or users; default: days, unless the trace has a "
+        "generator",
     )
     windows: PositiveInt | None = Field(
         None,
@@ -75,6 +87,8 @@ class ReplicateOptions(Options):
             raise ValueError("give exactly one of 'draws', 'windows' and 'starts'")
         if self.draws and self.length is not None:
             raise ValueError("'length' applies to windows; set the size of a draw under 'generate'")
+        if self.resample and not self.draws:
+            raise ValueError("'resample' applies to draws")
         if self.draws and self.separate:
             raise ValueError("'separate' applies to windows; draws are always replayed one by one")
         if (self.starts or self.length is not None) and not _microseconds(self.length or "0"):
@@ -113,14 +127,9 @@ def generated_source(config: GeneratorConfig, draw: int | None = None) -> str:
     return GENERATED + json.dumps(config.model_dump(mode="json", exclude_defaults=True) | {"seed": seed})
 
 
-def generator_of(trace: Trace) -> GeneratorConfig:
-    """Return the settings that a trace was generated with; raise InputError if there are none."""
-    if trace.manifest.generator is None:
-        raise InputError(
-            f"the trace {trace.name} has no generator to draw from",
-            hint="use replicates: {windows: 8}, or fit a generator with `ksched traces fit`",
-        )
-    return GeneratorConfig.model_validate(trace.manifest.generator)
+def generator_of(trace: Trace) -> GeneratorConfig | None:
+    """Return the settings that a trace was generated with, if it was."""
+    return None if trace.manifest.generator is None else GeneratorConfig.model_validate(trace.manifest.generator)
 
 
 def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | None = None) -> list[Window]:
@@ -213,16 +222,23 @@ def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
     return max(window.start - zero, 0), window.end - zero
 
 
-def suggest_replicates(trace: Trace) -> dict[str, int] | None:
-    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or few distinct arrival times."""
+def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False) -> dict[str, int] | None:
+    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or few distinct arrival times.
+
+    A generated trace gets ``draws``, and so does a small recorded one with ``resample``. Others get windows.
+    """
     if trace.manifest.replay_mode != "timestamp":
         return None
     with suppress(InputError):
         config = generator_of(trace)
-        if build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
-            for draw in range(1, _SUGGESTED_DRAWS + 1):  # a draw can fail to meet the load target
+        if config and build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
+            for draw in range(1, draws + 1):  # a draw can fail to meet the load target
                 build_trace(generated_source(config, draw), "", None)
-            return {"draws": _SUGGESTED_DRAWS}
+            return {"draws": draws}
+        is_small = all(trace.manifest.rows[name] <= most for name, most in MOST_RESAMPLED.items())
+        if resample and config is None and is_small and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
+            edit_trace(trace, TraceEdits(draw=1))
+            return {"draws": draws}
     for count in _SUGGESTED_WINDOWS:
         if trace.workloads.num_rows >= count * _MIN_WINDOW_JOBS:
             with suppress(InputError):

@@ -417,6 +417,7 @@ POD_FIELD_WARNING = f"{WARNING}in imported pods, "
 """The prefix of notes that every run repeats."""
 CLUSTER_WARNING = f"{WARNING}in the imported cluster, "
 """Likewise, for what is missing from the objects of a Kubernetes cluster."""
+UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 REPEATED_BY_RUNS = (POD_FIELD_WARNING, CLUSTER_WARNING)
 
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]

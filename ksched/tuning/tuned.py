@@ -6,7 +6,6 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from ksched.common.encoding import printable
@@ -236,7 +235,7 @@ class _Tuning:
 
     def _training_plan(self, candidates: Mapping[str, dict[str, Any]], *, many: bool = False) -> Plan:
         training = with_candidates(self.experiment, self.policy, candidates, training=True)
-        return make_plan(training, data=self.data, many=many)
+        return make_plan(training, data=self.data, many=many, only_draws=True)
 
     def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:
         """Run the trials that are not finished, and compare each with the baseline."""
@@ -254,7 +253,9 @@ class _Tuning:
         work, found = measured.work_by_policy(), []
         for number, values in asked:
             name = _name(number)
-            differences = tuple(fmean(measured.differences(name, baseline, *goal) or [math.nan]) for goal in self.goals)
+            differences = tuple(
+                measured.credited(name, baseline, self.metrics[goal], part) for goal, part in self.goals
+            )
             less_work = first_shortfall(work[name], work[baseline]) is not None
             found.append(Trial(number, values, differences, less_work, work[name]))
         return found

@@ -106,7 +106,7 @@ def test_a_dump_without_pods_or_nodes_names_the_command(tmp_path):
         part.items = [item for item in dump.items if item["kind"] != kind]
         with pytest.raises(InputError, match=f"holds no {kind}s") as caught:
             ksched.capacity(["default"], part.write(tmp_path), progress=False)
-        assert "kubectl get nodes,pods -A" in caught.value.hint
+        assert "kubectl get nodes,pods," in caught.value.hint
 
 
 def test_terminating_pods_are_left_out_unless_they_come_back_under_their_name(tmp_path):

@@ -11,13 +11,13 @@ pytestmark = pytest.mark.slow
 TIMED = {"replay": {"mode": "timestamp", "horizon": "20m"}}
 OPTIONS = {
     "full model": ({}, {"cluster": {"full_model": True}}),
-    "latencies": ({}, {"cluster": {"preset": "realistic"}}),
+    "latencies": ({}, {"cluster": {"preset": "realistic"}, **TIMED}),
     "old version": ({}, {"cluster": {"kubernetes": "1.30"}}),
     "job policy": ("Fifo+Backfill", {}),
     "job policy over time": ("Fifo", TIMED),
     "fewer nodes": ("MostAllocated", {"nodes": 6}),
     "more nodes over time": ("BestFit", {"nodes": 12, **TIMED}),
-    "lost node": ({}, {"faults": [{"at": "2m", "node_crash": {"nodes": ["apps-0"]}}], **TIMED}),
+    "lost node": ({}, {"faults": {"schedule": [{"at": "2m", "node_crash": {"nodes": ["apps-0"]}}]}, **TIMED}),
 }
 
 

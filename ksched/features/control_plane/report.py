@@ -219,7 +219,7 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
             sentences.append(f"Start-up time under {policy}: no difference.")
             continue
         text = f"Start-up time under {policy}: {change(row)}"
-        if not row["lo"] <= 0 <= row["hi"]:
+        if not row["typical_lo"] <= 0 <= row["typical_hi"]:
             rows = {phase: comparison.row(policy, workload, "startup_phase_mean", phase) for phase in PHASE_NAMES}
             parts = {phase: float(one["diff"]) for phase, one in rows.items() if one is not None}
             text += f"; {_main_phases(parts, row['diff'])}"

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -21,15 +22,15 @@ from ksched.report.analysis.diagnosis import (
     placed_nothing,
     workload_profile,
 )
-from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
+from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
-from ksched.report.data.job_classes import Rows, seconds
+from ksched.report.data.job_classes import Rows
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import Run, RunTables, find_replicas, is_among, replicas_of
-from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.outcomes import was_placed
 from ksched.report.metrics.registry import Metric
-from ksched.report.statistics.batch_means import Batching, backlog, batching, fewer
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
@@ -38,14 +39,6 @@ RETAINED_PODS = 200_000
 """Pods of the runs whose tables stay in memory for the charts."""
 _RUN_OVERHEAD = 1000
 """Memory of a run's other tables, counted in pods."""
-
-
-class Sizes(NamedTuple):
-    """What a window's mean may be taken over."""
-
-    jobs: int
-    replicas: int
-    duration_us: int
 
 
 @dataclass
@@ -59,9 +52,8 @@ class Collected:
     common_pods: dict[tuple[str, str, str, bool], dict[str, tuple[int, int]]] = field(default_factory=dict)
     """(workload, policy, column, whole jobs) -> pair -> (common replicas or jobs, those of either run)."""
     runs: dict[Cell, Run] = field(default_factory=dict)
-    sizes: dict[Cell, Sizes] = field(default_factory=dict)
-    batching: dict[tuple[str, str], tuple[Batching, Batching]] = field(default_factory=dict)
-    """(policy, workload) of a continuous replay -> its batches for means over jobs, and for other metrics."""
+    overall: dict[Cell, dict[tuple[str, str], Overall]] = field(default_factory=dict)
+    """cell -> (metric, part) -> its value over all jobs of the replay, if the metric leaves some out."""
     overlap: list[dict[str, Any]] = field(default_factory=list)
     censoring: list[dict[str, Any]] = field(default_factory=list)
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
@@ -75,6 +67,16 @@ class Collected:
     """Run id -> tables, of the first runs up to RETAINED_PODS."""
     failures: dict[str, PluginError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
+
+    def overall_of(
+        self, workload: str, pairs: Sequence[str], policy: str, metric: str, part: str
+    ) -> dict[str, tuple[float, Overall | None]]:
+        """Return a policy's measured value and that over all jobs, for each pair that it has."""
+        cells = {pair: cell for pair in pairs if (cell := (workload, pair, policy)) in self.overall}
+        return {
+            pair: (self.values[cell][metric].get(part, math.nan), self.overall[cell].get((metric, part)))
+            for pair, cell in cells.items()
+        }
 
 
 def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -> Collected:
@@ -100,13 +102,11 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                         references[pair] = tables
                     key = (workload, pair, policy)
                     _collect_pair(collected, key, tables, references.get(pair), grid.baseline, known)
-                    if diagnose and pair not in (ALL_WINDOWS, WHOLE_REPLAY):
+                    if diagnose and pair != ALL_WINDOWS:
                         collected.censoring.append(_censoring(policy, workload, pair, tables))
                         if policy != grid.baseline and pair in references:
                             collected.overlap.append(_overlap(key, tables, references[pair]))
-                if workload in grid.continuous:
-                    windows = [cells[policy] for _, cells in grid.of(workload)]
-                    collected.batching[policy, workload] = _replay_batching(stored, windows)
+                collected.overall[workload, first, policy] = _over_all_jobs(collected, stored, known)
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
@@ -115,7 +115,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                     collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
-            if diagnose and references:
+            if diagnose and references and (first == ALL_WINDOWS or not grid.resampled.get(workload)):
                 collected.fingerprints[workload] += (fingerprint(references[first]),)
                 collected.profiles.setdefault(workload, []).append(workload_profile(references[first]))
             for policy, work in meter.measure().items():
@@ -136,8 +136,6 @@ def _collect_pair(
         collected.replicate_kinds[key[0]] = tables.run.replicate["kind"]
     collected.runs[key] = tables.run
     collected.values[key] = _values(collected, tables, known)
-    if tables.run.is_window_of_replay:
-        collected.sizes[key] = Sizes(len(tables.job_records), len(tables.replicas), tables.duration_us)
     if reference is not None and reference is not tables:
         _collect_common(collected, key, tables, reference, baseline, known)
 
@@ -152,6 +150,19 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
         except PluginError as error:
             collected.failures[name] = error
     return found
+
+
+def _over_all_jobs(
+    collected: Collected, tables: RunTables, known: Mapping[str, Metric]
+) -> dict[tuple[str, str], Overall]:
+    while True:
+        try:
+            return over_all_jobs((one for name, one in known.items() if name not in collected.failures), tables)
+        except PluginError:
+            before = len(collected.failures)
+            _values(collected, tables.replay.of_window(whole_replay(tables.run)), known)
+            if len(collected.failures) == before:
+                raise
 
 
 def _censoring(policy: str, workload: str, pair: str, tables: RunTables) -> dict[str, Any]:
@@ -259,21 +270,3 @@ def _jobs_with(tables: RunTables, column: str) -> pd.Series[Any]:
     if column not in tables.pods:
         return names[tables.job_records[column].notna()]
     return names[~is_among(names, tables.replicas["job"][~_replicas_with(tables, column)])]
-
-
-def _replay_batching(run: RunTables, windows: Sequence[Run]) -> tuple[Batching, Batching]:
-    """Choose the batches of one replay.
-
-    Returns:
-        Those for means over jobs, whose windows are linked by waiting jobs, and those for other metrics, whose
-        windows are also linked by running jobs.
-    """
-    jobs = run.replay.job_records.dropna(subset=["t_submit_us"]).sort_values("t_submit_us", kind="stable")
-    arrivals = seconds(jobs["t_submit_us"])
-    edges = sorted(window.replicate["measure_from_us"] for window in windows)
-    firsts = np.searchsorted(arrivals, np.array([*edges, max(one.replicate["measure_to_us"] for one in windows)]) / 1e6)
-    stays = (jobs["wait_s"].to_numpy(dtype="float64", na_value=np.nan), seconds(jobs["t_end_us"]) - arrivals)
-    started = jobs["t_start_us"].notna().to_numpy()  # jobs that fit no node pile up, but delay no other
-    series = (backlog(arrivals, np.where(started, np.nan_to_num(stay, nan=np.inf), 0.0)) for stay in stays)
-    waiting, present = (batching(one[firsts[0] : firsts[-1]], firsts[:-1] + 0.0) for one in series)
-    return waiting, fewer(waiting, present)

@@ -20,10 +20,11 @@ import pandas as pd
 
 from ksched.errors import PluginError
 from ksched.report import statistics
+from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
-from ksched.report.analysis.estimates import Estimate, of_replay, of_replicates, pair_values
-from ksched.report.analysis.grid import WHOLE_REPLAY, Grid, baseline_of, joined
+from ksched.report.analysis.estimates import OBJECTIONS, Estimate, estimate, pair_values
+from ksched.report.analysis.grid import Grid, baseline_of, joined
 from ksched.report.analysis.primary import (
     Key,
     asked_about,
@@ -45,14 +46,10 @@ from ksched.report.analysis.work import (
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric, metrics_of
-from ksched.report.page.numbers import change, scale
-from ksched.report.statistics.intervals import WIDENED
+from ksched.report.page.numbers import change
 
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
-SKEWED = 1.0
-"""Skewness (of at least SKEWED_FROM differences) from which a note warns that the t interval is too narrow."""
-SKEWED_FROM = 5
 WITHOUT_SPREAD = (statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE)
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"
@@ -62,7 +59,8 @@ COLUMNS = [
     "policy", "workload", "metric", "part", "title", "unit", "better",
     "value", "baseline", "diff", "lo", "hi", "relative", "relative_lo", "relative_hi",
     "effect", "rank_biserial", "p", "p_wilcoxon", "p_permutation", "p_holm", "n", "method", "family", "verdict", "note",
-    "comparable",
+    "comparable", "typical", "typical_lo", "typical_hi", "typical_is_relative", "p_typical",
+    "n_better", "n_tied", "n_worse",
 ]  # fmt: skip
 PAIR_COLUMNS = ["policy", "workload", "seed", "metric", "part", "value", "baseline", "diff"]
 OVERLAP_COLUMNS = [
@@ -94,11 +92,13 @@ class Comparison:
     | ``relative*`` | the same in percent of the baseline's mean, with its own interval |
     | ``effect``, ``rank_biserial`` | Hedges' g of the paired differences, and its counterpart on ranks |
     | ``p``, ``p_wilcoxon``, ``p_permutation`` | p-values of the t test and of two alternatives |
-    | ``family``, ``p_holm`` | primary or secondary; p corrected over the policy's primary metrics on that workload |
+    | ``typical*``, ``p_typical`` | the typical change per replicate, its 95% interval and the verdict's test |
+    | ``n_better``, ``n_tied``, ``n_worse`` | the replicates; for a descriptive metric, higher counts as better |
+    | ``family``, ``p_holm`` | primary or secondary; ``p_typical`` corrected over the policy's primary metrics |
     | ``comparable`` | false if the verdict is incomparable |
 
     A significant ``verdict`` is better or worse, or higher or lower for a descriptive metric. The others are
-    undecided, equal (in every pair), untested (no independent replicates), exploratory (a secondary metric) and
+    undecided, equal (in every pair), untested (too few independent replicates), exploratory (a secondary metric) and
     incomparable (significant, but the favoured side did less work or preempted under different rules).
 
     Attributes:
@@ -118,6 +118,8 @@ class Comparison:
         variants: The axes whose values make variants of policies.
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
             ``per_replay`` then hold the value of all windows measured together.
+        resampled: The workloads whose pairs are draws of a recorded trace, with "days" or "users". These then hold
+            the values of the trace itself.
 
     Examples:
         >>> comparison = ksched.compare(ksched.open_results("results/example"))
@@ -153,10 +155,11 @@ class Comparison:
     _grid: Grid | None = field(default=None, repr=False, compare=False)
     _estimates: Mapping[tuple[str, ...], Estimate] = field(default_factory=dict, repr=False, compare=False)
     _per_replay: pd.DataFrame | None = field(default=None, repr=False, compare=False)
+    resampled: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def per_replay(self) -> pd.DataFrame:
-        """``per_run``, with one value for all windows of a replay, whose seed is "all"."""
+        """``per_run``, with one value for all windows of a replay or for a resampled trace, whose seed is "all"."""
         return self.per_run if self._per_replay is None else self._per_replay
 
     def policy_of(self, axes: Mapping[str, str]) -> str:
@@ -250,9 +253,32 @@ class Comparison:
         return self._means.get((policy, workload, metric, part), math.nan)
 
     def test_count(self, policy: str, workload: str) -> int:
-        """Count the tests in a policy's Holm correction: the distinct primary metrics that have a p-value."""
-        tested = [key for key in self.primary if (row := self.row(policy, workload, *key)) and math.isfinite(row["p"])]
+        """Count the tests in a policy's Holm correction: the distinct primary metrics that could be significant."""
+        estimates = {key: self.estimate(policy, workload, *key) for key in self.primary}
+        tested = [key for key, one in estimates.items() if one and _can_reject(one)]
         return len({_shape(list(self.differences(policy, workload, *key).values())) for key in tested} - {()})
+
+    def causes(self, policy: str, workload: str) -> pd.DataFrame:
+        """Split a policy's differences in mean wait and JCT by groups of jobs, as in the report's table ``causes``."""
+        if (policy, workload) not in self._causes:
+            groups = self._grid.replays(workload, windows=False) if self._grid else []
+            pairs = (runs for group in groups for runs in group.values() if {policy, self.baseline} <= runs.keys())
+            tables = ((self.tables(runs[policy]), self.tables(runs[self.baseline])) for runs in pairs)
+            self._causes[policy, workload] = split_differences(tables)
+        return self._causes[policy, workload]
+
+    @cached_property
+    def _causes(self) -> dict[tuple[str, str], pd.DataFrame]:
+        return {}
+
+    def paired_values(self, policy: str, workload: str, metric: str, part: str = "") -> pd.DataFrame:
+        """Return the columns ``value`` and ``baseline`` of ``pairs`` by seed, selected as in :meth:`row`."""
+        rows = self._pair_rows.get((policy, workload, metric, part), [])
+        return self.pairs.take(rows).set_index("seed")[["value", "baseline"]]
+
+    @cached_property
+    def _pair_rows(self) -> dict[Any, Any]:
+        return dict(self.pairs.groupby(KEYS, sort=False).indices)
 
     def differences(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, float]:
         """Map each seed to its difference from the baseline, selected as in :meth:`row`; empty without pairs."""
@@ -316,11 +342,11 @@ def compare(
         baseline=grid.baseline,
         policies=grid.policies,
         workloads=grid.workloads,
-        seeds=results.axes.get(SEED_AXIS, ()),
+        seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.resampled),
         metrics=known,
         frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates),
         pairs=pairs,
-        per_run=values[~values["seed"].isin([ALL_WINDOWS, WHOLE_REPLAY])].reset_index(drop=True),
+        per_run=values[values["seed"] != ALL_WINDOWS].reset_index(drop=True),
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
         censoring=pd.DataFrame(collected.censoring),
         fingerprints=collected.fingerprints,
@@ -339,6 +365,7 @@ def compare(
         _per_replay=per_replay,
         continuous=grid.continuous,
         variants=grid.variants,
+        resampled={w: next(iter(grid.of(w)[0][1].values())).replicate["resampled"] for w in grid.resampled},
     )
 
 
@@ -408,8 +435,9 @@ def _per_run(known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], co
 
 
 def _of_replays(values: pd.DataFrame, grid: Grid) -> pd.DataFrame:
-    """Keep one row per stored run: for the windows of a replay, that of all of them."""
-    return values[~values["workload"].isin(grid.continuous) | (values["seed"] == ALL_WINDOWS)].reset_index(drop=True)
+    """Keep one row per stored run: that of all windows of a replay, and of a resampled trace that of the trace."""
+    pooled = [*grid.continuous, *(workload for workload, runs in grid.resampled.items() if runs)]
+    return values[~values["workload"].isin(pooled) | (values["seed"] == ALL_WINDOWS)].reset_index(drop=True)
 
 
 def _pairs(
@@ -431,18 +459,11 @@ def _pairs(
 
 
 def _estimates(
-    grid: Grid | None, known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected
+    grid: Grid, known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected
 ) -> dict[tuple[str, ...], Estimate]:
     """Estimate every difference that has a value in some pair, by KEYS."""
-    found = {}
-    for key, (values, baseline) in _samples(pairs).items():
-        policy, workload, name, part = key
-        if grid and workload in grid.continuous:
-            found[key] = of_replay(grid, collected, known[name], part, (policy, workload))
-        else:
-            varied = workload in collected.replicate_kinds
-            found[key] = of_replicates(values, baseline, key="\0".join(key), varied=varied)
-    return {key: estimate for key, estimate in found.items() if estimate.found.n}
+    found = {key: estimate(grid, collected, known[key[2]], key, *sample) for key, sample in _samples(pairs).items()}
+    return {key: one for key, one in found.items() if one.found.n}
 
 
 def _samples(pairs: pd.DataFrame) -> dict[tuple[str, ...], npt.NDArray[np.float64]]:
@@ -464,9 +485,9 @@ def _frame(
 ) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
     samples = _samples(pairs)
-    for key, estimate in estimates.items():
+    for key, found in estimates.items():
         policy, workload, name, part = key
-        row = _row(key, known[name], estimate, samples[key][0] - samples[key][1], collected)
+        row = _row(key, known[name], found, samples[key][0] - samples[key][1], collected)
         row["family"] = PRIMARY if (name, part) in primary else SECONDARY
         families.setdefault((policy, workload), []).append(row)
     for family in families.values():
@@ -495,15 +516,23 @@ def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, b
 
 
 def _correct(family: Sequence[dict[str, Any]]) -> None:
-    """Fill ``p_holm`` and ``verdict``. Only primary metrics are tested. Those that restate each other (scheduled and
-    unscheduled pods: differences proportional pair by pair) are one test, and those equal in every pair are none."""
-    primary = [row for row in family if row["family"] == PRIMARY]
-    tests = {row["shape"]: row["p"] for row in primary if row["shape"] and not math.isnan(row["p"])}
+    """Fill ``p_holm`` and ``verdict``. Only primary metrics are tested.
+
+    Those that restate each other, with differences that are proportional pair by pair, are one test. One that ties too
+    often to be significant cannot cause a false verdict, and is none (Tarone, Biometrics 46, 1990).
+    """
+    tests: dict[tuple[float, ...], float] = {}
+    for row in family:
+        if row["family"] == PRIMARY and row["can_reject"]:
+            tests[row["shape"]] = max(tests.get(row["shape"], 0.0), row["p_typical"])
     adjusted = dict(zip(tests, statistics.holm(list(tests.values())), strict=True))
     for row in family:
-        tested = row["family"] == PRIMARY and not math.isnan(row["p"])
-        row["p_holm"] = float(adjusted.get(row["shape"], row["p"])) if tested else math.nan
+        row["p_holm"] = float(adjusted.get(row["shape"], row["p_typical"])) if row["family"] == PRIMARY else math.nan
         row["verdict"] = _verdict(row)
+
+
+def _can_reject(found: Estimate) -> bool:
+    return found.typical.smallest_p < SIGNIFICANT
 
 
 def _shape(differences: Sequence[float]) -> tuple[float, ...]:
@@ -514,40 +543,28 @@ def _shape(differences: Sequence[float]) -> tuple[float, ...]:
 
 
 def _row(
-    key: tuple[str, ...], metric: Metric, estimate: Estimate, differences: npt.NDArray[np.float64], collected: Collected
+    key: tuple[str, ...], metric: Metric, result: Estimate, differences: npt.NDArray[np.float64], collected: Collected
 ) -> dict[str, Any]:
     policy, workload, _, part = key
-    found = estimate.found
+    found, typical = result.found, result.typical
     common = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs), {})
-    if (policy, workload) in collected.batching:
-        notes = list(_notes(found, found.n, metric, [common[ALL_WINDOWS]] if common else None))
+    if (workload, ALL_WINDOWS, policy) in collected.values:
+        notes = list(_notes(found, found.n, metric, [common[ALL_WINDOWS]] if ALL_WINDOWS in common else None))
     else:
         notes = list(_notes(found, len(differences), metric, list(common.values())))
-        notes += _skew_note(found, differences, metric.unit, "\0".join(key))
-    if estimate.whole and estimate.is_contradicted:
-        notes.append(f"on the whole replay: {change({'unit': metric.unit, **estimate.whole.as_row()})}")
+    if result.is_contradicted:
+        notes.append(f"over all jobs: {change({'unit': metric.unit, **result.whole_row()})}")
+    better, worse = (typical.lower, typical.higher) if metric.better == "lower" else (typical.higher, typical.lower)
     return {
         "policy": policy, "workload": workload, "metric": metric.name, "part": part,
         "title": metric.label(part), "unit": metric.unit, "better": metric.better,
-        **estimate.as_row(),
+        **result.as_row(),
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
-        "n": found.n, "method": found.method, "note": "; ".join(notes), "shape": _shape(differences.tolist()),
+        "n": found.n, "method": found.method, "note": "; ".join(filter(None, [result.objection, *notes])),
+        "n_better": better, "n_tied": typical.tied, "n_worse": worse,
+        "shape": _shape(differences.tolist()), "can_reject": _can_reject(result),
     }  # fmt: skip
-
-
-def _skew_note(
-    found: statistics.PairedDifference, differences: npt.NDArray[np.float64], unit: str, key: str
-) -> Iterable[str]:
-    """Describe the studentised interval for skewed differences, where its coverage is better."""
-    d = differences[np.isfinite(differences)]
-    if found.method == WIDENED or math.isnan(found.low) or len(d) < SKEWED_FROM or abs(statistics.skewness(d)) < SKEWED:
-        return
-    low, high = statistics.studentised_interval(d, key=key)
-    if math.isfinite(low) and math.isfinite(high):
-        shown = scale(unit, found.value, found.baseline)
-        bounds = f"{shown.interval(low, high)} {shown.suffix.strip()}".rstrip()
-        yield f"skewed differences: the studentised interval is {bounds}"
 
 
 def _notes(
@@ -557,8 +574,6 @@ def _notes(
         yield found.note
     if found.n < pairs:
         yield f"not defined in {pairs - found.n} of {pairs} pairs"
-    if found.n >= 6 and found.p < SIGNIFICANT and found.p_wilcoxon > 0.1:
-        yield f"the rank test disagrees (p = {found.p_wilcoxon:.2f})"
     if common:
         kept, of = (sum(counts) / len(common) for counts in zip(*common, strict=True))
         if kept < of:
@@ -571,8 +586,8 @@ def _verdict(row: Mapping[str, Any]) -> str:
     if row["diff"] == 0 and row["note"].startswith(WITHOUT_SPREAD):
         return "equal"
     if math.isnan(row["p_holm"]):
-        return "untested" if math.isnan(row["p"]) else "exploratory"
-    if row["p_holm"] >= SIGNIFICANT or row.get("lo", math.nan) <= 0 <= row.get("hi", math.nan):
+        return "untested" if math.isnan(row["p_typical"]) else "exploratory"
+    if row["p_holm"] >= SIGNIFICANT or row["note"].startswith(OBJECTIONS):
         return "undecided"
     up = row["diff"] > 0
     if row["better"] == "none":

@@ -5,85 +5,65 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple
 
 import numpy as np
 
 from ksched.report import statistics
+from ksched.report.analysis import unmeasured
 from ksched.report.analysis.collection import Collected
-from ksched.report.analysis.grid import WHOLE_REPLAY, Grid
+from ksched.report.analysis.grid import Grid
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
-from ksched.report.statistics.batch_means import fewer, merged
-from ksched.report.statistics.intervals import widened_interval, widened_relative_interval
-from ksched.report.statistics.samples import Floats, differences
+from ksched.report.statistics.samples import Floats
+from ksched.report.statistics.signed_ranks import TypicalChange, typical_change
 
-GROWING = "the backlog grows, so there is no steady state"
-CORRELATED = "the backlog changes too slowly for the windows to be independent"
-NOT_A_MEAN = "it is not a mean or total over windows"
-NOT_OVERALL = "the whole replay does not confirm it"
-REASONS = (GROWING, CORRELATED, NOT_A_MEAN, NOT_OVERALL)
-"""Why a difference between continuous replays has no interval. A row's note begins with the reason."""
-_TOLERANCE = 1e-6
-
-
-class Contributions(NamedTuple):
-    """Each window's contribution to a pooled value, in order of time and scaled so that their mean is that value."""
-
-    values: Floats
-    baseline: Floats
-    is_per_job: bool
-
-
-def contributions(windows: Floats, pooled: Floats, weights: Sequence[tuple[Floats, bool]]) -> Contributions | None:
-    """Split the pooled values of a policy and its baseline among their windows.
-
-    A metric does not declare how it pools, so each weighting is checked against the value on the pooled jobs.
-
-    Args:
-        windows: A row per window: the policy's value and the baseline's.
-        pooled: Their values over all windows.
-        weights: Candidate weights, shaped like ``windows``, and whether they count jobs or pods.
-
-    Returns:
-        The contributions, or None if the metric is neither a total nor a mean with one of these weights.
-    """
-    known = np.nan_to_num(windows)
-    if np.allclose(known, pooled, rtol=1e-12, atol=0):  # a figure of the whole run, which ignores windows
-        return None
-    candidates = [(weight / np.maximum(weight.sum(axis=0), 1), is_per_job) for weight, is_per_job in weights]
-    for shares, is_per_job in [*candidates, (np.ones_like(known), False)]:
-        parts = known * shares
-        if np.allclose(parts.sum(axis=0), pooled, rtol=_TOLERANCE, atol=0):
-            return Contributions(len(parts) * parts[:, 0], len(parts) * parts[:, 1], is_per_job)
-    return None
+WINDOWS = "the windows of one replay are not independent"
+"""Why a difference between continuous replays has no interval. A row's note begins with it."""
+OPPOSITE_MEANS = "the means point the other way"
+NOT_OVERALL = "the jobs that are not measured offset it"
+NOT_ON_TRACE = "the trace itself does not confirm it"
+OBJECTIONS = (OPPOSITE_MEANS, NOT_OVERALL, NOT_ON_TRACE)
+"""Why a significant typical change has no verdict. A row's note begins with the objection."""
+WAIT_OFFSET_S = 1.0
+"""Added to waits before a ratio is taken, since they can be zero."""
 
 
 @dataclass(frozen=True)
 class Estimate:
-    """A difference with its tests, and the same in percent of the baseline as (estimate, low, high).
+    """The difference of two policies in one metric.
 
-    For the windows of a replay, ``parts`` are their contributions to the difference, which form ``batches`` batches.
-    If the windows leave jobs out, ``whole`` is the difference over the whole replay.
+    Attributes:
+        found: The difference of the means; for a recorded trace, that of the trace itself.
+        relative: The same in percent of the baseline, as (estimate, low, high).
+        typical: The typical change over independent replicates, which the verdict rests on.
+        whole: The values over all jobs, if the metric leaves some out.
+        objection: One of :data:`OBJECTIONS` if something speaks against the sign of ``typical``.
     """
 
     found: statistics.PairedDifference
     relative: tuple[float, float, float]
-    parts: Floats | None = None
-    batches: int = 0
-    whole: Estimate | None = None
+    typical: TypicalChange
+    whole: unmeasured.Check | None = None
+    objection: str = ""
 
     @property
     def is_contradicted(self) -> bool:
-        """Whether the whole replay's difference has another sign. A policy can gain by delaying unmeasured jobs."""
-        return self.whole is not None and bool(np.sign(self.whole.found.difference) != np.sign(self.found.difference))
+        """Whether the jobs that are not measured undo the difference."""
+        return self.whole is not None and self.whole.contradicts(self.found.difference)
 
     def as_row(self) -> dict[str, float]:
-        """Return the values, the difference and its intervals under their names in a comparison's frame."""
-        found = self.found
+        """Return the values, the changes and their intervals under their names in a comparison's frame."""
+        found, typical = self.found, self.typical
         row = {"value": found.value, "baseline": found.baseline, "diff": found.difference}
-        relative = zip(("relative", "relative_lo", "relative_hi"), self.relative, strict=True)
-        return row | {"lo": found.low, "hi": found.high} | dict(relative)
+        row |= {"lo": found.low, "hi": found.high}
+        row |= dict(zip(("relative", "relative_lo", "relative_hi"), self.relative, strict=True))
+        row |= {"typical": typical.estimate, "typical_lo": typical.low, "typical_hi": typical.high}
+        return row | {"typical_is_relative": typical.is_relative, "p_typical": typical.p}
+
+    def whole_row(self) -> dict[str, float]:
+        """Return :meth:`as_row` for the values over all jobs."""
+        assert self.whole is not None
+        return _exact(self.whole.value, self.whole.baseline).as_row()
 
 
 def pair_values(
@@ -98,109 +78,55 @@ def pair_values(
     return collected.values[cell][metric.name].get(part, default), base[metric.name].get(part, default)
 
 
-def of_replicates(
-    values: Floats, baseline: Floats, *, key: str, varied: bool, confidence: float = statistics.CONFIDENCE
+def typical_of(metric: Metric, values: Floats, baseline: Floats) -> TypicalChange:
+    """Estimate a metric's typical change: a ratio, or for a percentage a difference."""
+    is_wait = metric.unit == "s" and any(word in metric.name for word in ("wait", "pending"))
+    return typical_change(values, baseline, relative=metric.unit != "%", offset=WAIT_OFFSET_S * is_wait)
+
+
+def estimate(
+    grid: Grid, collected: Collected, metric: Metric, key: tuple[str, ...], values: Floats, baseline: Floats
 ) -> Estimate:
-    """Estimate from independent pairs. ``varied``: they differ in their workload, not only in tie-breaks."""
-    found = statistics.paired_difference(
-        values, baseline, key=key, confidence=confidence, interval="widened" if varied else "auto"
-    )
-    relative = statistics.relative_difference(values, baseline, confidence=confidence)
-    if varied:
-        relative = (relative[0], *widened_relative_interval(values, baseline, confidence=confidence))
-    return Estimate(found, (relative[0], math.nan, math.nan) if varied and math.isnan(found.low) else relative)
+    """Estimate the difference of a (policy, workload, metric, part) from its values in each pair."""
+    policy, workload, _, part = key
+    typical = typical_of(metric, values, baseline)
+    counts = TypicalChange(lower=typical.lower, tied=typical.tied, higher=typical.higher)
+    n = counts.lower + counts.tied + counts.higher
+    seeds = [pair for pair, _ in grid.of(workload)]
+    itself = None
+    if all((workload, ALL_WINDOWS, side) in collected.values for side in (policy, grid.baseline)):
+        itself = _exact(*pair_values(collected, metric, part, (workload, ALL_WINDOWS, policy), grid.baseline))
+
+    def over_all_jobs(pairs: Sequence[str]) -> unmeasured.Check | None:
+        sides = (collected.overall_of(workload, pairs, side, metric.name, part) for side in (policy, grid.baseline))
+        return unmeasured.check(*sides)
+
+    if workload in grid.continuous:
+        assert itself is not None
+        found = itself.found
+        if found.n and len(seeds) > 1:
+            note = WINDOWS if found.difference or counts.tied < n else statistics.TIED
+            found = replace(found, n=max(n, 1), note=note)
+        return Estimate(found, itself.relative, counts, over_all_jobs([ALL_WINDOWS]))
+    found = statistics.paired_difference(values, baseline, key="\0".join(key))
+    if found.note in (statistics.SINGLE, statistics.NO_REPLICATION, statistics.TIED, statistics.NO_PAIRS):
+        typical = counts
+    result = Estimate(found, statistics.relative_difference(values, baseline), typical, over_all_jobs(seeds))
+    sign = np.sign(typical.estimate)
+    objections = {OPPOSITE_MEANS: np.sign(found.difference) != sign, NOT_OVERALL: result.is_contradicted}
+    if workload in grid.resampled:
+        if itself is not None and itself.found.n and found.n:
+            note = found.note if found.difference or not itself.found.difference else ""
+            own = {name: getattr(itself.found, name) for name in ("value", "baseline", "difference")}
+            found = replace(found, **own, low=math.nan, high=math.nan, note=note)
+            result = Estimate(found, itself.relative, typical, over_all_jobs([ALL_WINDOWS]))
+            objections[NOT_OVERALL] |= result.is_contradicted
+        objections[NOT_ON_TRACE] = itself is None or np.sign(itself.found.difference) != sign
+    has_sign = typical.low > 0 or typical.high < 0
+    return replace(result, objection=next((text for text, holds in objections.items() if holds and has_sign), ""))
 
 
-def of_batches(
-    values: Floats, baseline: Floats, *, key: str, bounded: bool = False, confidence: float = statistics.CONFIDENCE
-) -> Estimate:
-    """Estimate from batches of one replay. A ``bounded`` metric, such as a share, has no long tail to allow for."""
-    estimate = of_replicates(values, baseline, key=key, varied=True, confidence=confidence)
-    if bounded or math.isnan(estimate.found.low):
-        return estimate
-    low, high = widened_interval(values, baseline, confidence=confidence, batches=True)
-    bounds = widened_relative_interval(values, baseline, confidence=confidence, batches=True)
-    return Estimate(replace(estimate.found, low=low, high=high), (estimate.relative[0], *bounds))
-
-
-def of_replay(
-    grid: Grid,
-    collected: Collected,
-    metric: Metric,
-    part: str,
-    cell: tuple[str, str],
-    confidence: float = statistics.CONFIDENCE,
-) -> Estimate:
-    """Estimate from the windows of one replay per policy. ``cell`` is (policy, workload).
-
-    The difference is that of all windows measured together. It is tested only if they form independent batches,
-    and it has no verdict if the whole replay contradicts it.
-    """
-    policy, workload = cell
-    estimate = _of_windows(grid, collected, metric, part, cell, confidence)
-    if (workload, WHOLE_REPLAY, policy) not in collected.values or not estimate.found.n:
-        return estimate
-    whole = _exact(grid, collected, metric, part, (workload, WHOLE_REPLAY, policy))
-    estimate = replace(estimate, whole=whole if whole.found.n else None)
-    found = estimate.found
-    is_confirmed = whole.found.n and not estimate.is_contradicted
-    if is_confirmed or not found.difference or found.low <= 0 <= found.high:
-        return estimate
-    measured = _exact(grid, collected, metric, part, (workload, ALL_WINDOWS, policy))
-    return replace(measured, found=replace(measured.found, n=found.n, note=NOT_OVERALL), whole=estimate.whole)
-
-
-def _exact(grid: Grid, collected: Collected, metric: Metric, part: str, cell: tuple[str, str, str]) -> Estimate:
+def _exact(value: float, baseline: float) -> Estimate:
     """Return the difference of one pair, which has no interval."""
-    value, baseline = pair_values(collected, metric, part, cell, grid.baseline)
-    return of_replicates(np.array([value]), np.array([baseline]), key="", varied=False)
-
-
-def _of_windows(
-    grid: Grid, collected: Collected, metric: Metric, part: str, cell: tuple[str, str], confidence: float
-) -> Estimate:
-    policy, workload = cell
-    starts = {pair: runs[policy].replicate["measure_from_us"] for pair, runs in grid.of(workload)}
-    pairs = sorted(starts, key=starts.__getitem__)
-
-    def values(pair: str) -> Floats:
-        return np.array(pair_values(collected, metric, part, (workload, pair, policy), grid.baseline))
-
-    key = f"{policy}\0{workload}\0{metric.name}\0{part}"
-    windows, pooled = np.array([values(pair) for pair in pairs]), values(ALL_WINDOWS)
-    measured = _exact(grid, collected, metric, part, (workload, ALL_WINDOWS, policy))
-    known = windows[np.isfinite(windows).all(axis=1)]
-    if not measured.found.n or len(pairs) == 1:
-        return measured
-
-    def untested(note: str) -> Estimate:
-        return replace(measured, found=replace(measured.found, n=max(len(known), 1), note=note))
-
-    if not measured.found.difference and not differences(known[:, 0], known[:, 1]).any():
-        return untested(statistics.TIED)
-    parts = contributions(windows, pooled, _weights(collected, metric, cell, grid.baseline, pairs))
-    if parts is None:
-        return untested(NOT_A_MEAN)
-    sides = (collected.batching[side, workload][not parts.is_per_job] for side in (policy, grid.baseline))
-    batching = fewer(*sides)
-    if not batching.count:
-        return untested(GROWING if batching.growing else CORRELATED)
-    x, y = merged(parts.values, batching.count), merged(parts.baseline, batching.count)
-    tested = of_batches(x, y, key=key, bounded=metric.unit == "%", confidence=confidence)
-    note = f"{len(pairs)} windows merged into {batching.count} batches" if batching.count < len(pairs) else ""
-    exact = {name: getattr(measured.found, name) for name in ("value", "baseline", "difference")}
-    found = replace(tested.found, **exact, note="; ".join(filter(None, [tested.found.note, note])))
-    relative = (measured.relative[0], *tested.relative[1:])
-    return Estimate(found, relative, parts.values - parts.baseline, batching.count)
-
-
-def _weights(
-    collected: Collected, metric: Metric, cell: tuple[str, str], baseline: str, pairs: list[str]
-) -> list[tuple[Floats, bool]]:
-    """List what the metric may be a mean over: common jobs or pods, all jobs, all replicas, and time."""
-    policy, workload = cell
-    sizes = np.array([[collected.sizes[workload, pair, side] for side in (policy, baseline)] for pair in pairs], float)
-    weights = [(sizes[:, :, 0], True), (sizes[:, :, 1], True), (sizes[:, :, 2], False)]
-    if common := collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs)):
-        weights.insert(0, (np.array([[common[pair][0]] * 2 for pair in pairs], float), True))
-    return weights
+    x, y = np.array([value]), np.array([baseline])
+    return Estimate(statistics.paired_difference(x, y), statistics.relative_difference(x, y), TypicalChange())

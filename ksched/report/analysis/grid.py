@@ -8,10 +8,7 @@ from typing import Any
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
-from ksched.report.data.windows import ALL_WINDOWS, pool_windows, whole_replay
-
-WHOLE_REPLAY = "whole"
-"""The seed of a replay whose windows leave a part of it out."""
+from ksched.report.data.windows import ALL_WINDOWS, pool_windows
 
 
 def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
@@ -53,6 +50,7 @@ class Grid:
         variants: Axes that the baseline does not name and that change only policies. Their values make variants of the
             policies that use them; the baseline has their first values.
         continuous: The workloads whose pairs are windows of one replay per policy.
+        resampled: The workloads whose pairs are draws of a recorded trace, each with the trace's own run by policy.
     """
 
     def __init__(self, results: Results, reference: Mapping[str, str]) -> None:
@@ -65,6 +63,7 @@ class Grid:
         rest = [name for name in axes if name not in compared and name != SEED_AXIS]
         self._shown = [name for name in rest if len(axes[name]) > 1] or [n for n in rest if n == "trace"]
         self.pairs: dict[str, dict[str, dict[str, Run]]] = {}
+        self.resampled: dict[str, dict[str, Run]] = {}
         self.cells: dict[tuple[str, str], dict[str, str]] = {}
         policies: dict[str, tuple[Any, ...]] = {}
         order: dict[str, tuple[Any, ...]] = {}
@@ -76,7 +75,13 @@ class Grid:
             self.cells[policy, workload] = {name: value for name, value in run.axes.items() if name in named}
             order[workload] = _rank(run.axes, self._shown, axes)
             pair = run.axes.get(SEED_AXIS, str(run.seed))
-            self.pairs.setdefault(workload, {}).setdefault(pair, {})[policy] = run
+            itself = self.resampled.setdefault(workload, {}) if run.replicate.get("resampled") else None
+            if itself is not None and not run.replicate["index"]:
+                itself[policy] = run
+            else:
+                self.pairs.setdefault(workload, {}).setdefault(pair, {})[policy] = run
+        for workload in self.resampled.keys() - self.pairs.keys():  # without draws, the trace is the only replicate
+            self.pairs[workload] = {"0": self.resampled.pop(workload)}
         self.continuous = frozenset(
             workload
             for workload, pairs in self.pairs.items()
@@ -97,16 +102,15 @@ class Grid:
     def replays(self, workload: str, *, windows: bool = True) -> list[dict[str, dict[str, Run]]]:
         """Group a workload's pairs (pair -> policy -> run) by the stored runs that they measure.
 
-        The windows of a replay form one group. Its first pair, ALL_WINDOWS, measures them together, and WHOLE_REPLAY
-        measures all jobs if that is more. Without ``windows``, it has only the first.
+        The windows of a replay form one group, whose first pair, ALL_WINDOWS, measures them together. A resampled
+        trace's own runs are a first group with that pair. Without ``windows``, there are only these pairs.
         """
         pairs = dict(self.of(workload))
         if workload not in self.continuous:
-            return [{pair: runs} for pair, runs in pairs.items()]
+            itself = [{ALL_WINDOWS: runs}] if (runs := self.resampled.get(workload)) else []
+            return itself if itself and not windows else [*itself, *({pair: runs} for pair, runs in pairs.items())]
         policies = next(iter(pairs.values()))
         group = {ALL_WINDOWS: {p: pool_windows([runs[p] for runs in pairs.values() if p in runs]) for p in policies}}
-        if windows and any(run.replicate for run in group[ALL_WINDOWS].values()):
-            group[WHOLE_REPLAY] = {policy: whole_replay(run) for policy, run in group[ALL_WINDOWS].items()}
         return [group | pairs if windows else group]
 
     def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:

@@ -9,6 +9,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import Shortfall, Work, WorkMeter, shortfall
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric
@@ -34,6 +35,7 @@ class Values:
     def __init__(self, metrics: Iterable[Metric]) -> None:
         self.by_seed: dict[Key, dict[str, float]] = {}
         self.by_window: dict[Key, dict[str, float]] = {}
+        self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
         self._meters: dict[tuple[str, str], WorkMeter] = {}
 
@@ -48,6 +50,8 @@ class Values:
                     tables = RunTables(runs[policy])
                     for name, value in _defined(self._metrics, tables):
                         self.by_seed.setdefault(Key(workload, policy, *name), {})[seed] = value
+                    for name, overall in over_all_jobs(self._metrics, tables).items():
+                        self._overall.setdefault(Key(workload, policy, *name), {})[seed] = overall
                     for window, cells in windows:
                         for name, value in _defined(per_window, tables.of_window(cells[policy])):
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
@@ -70,6 +74,28 @@ class Values:
             for side in (policy, baseline)
         )
         return [own[pair] - other[pair] for pair in own] if own.keys() == other.keys() else []
+
+    def charges(self, policy: str, baseline: str, metric: Metric, part: str) -> dict[str, float]:
+        """Return, by workload, what to add to a policy's mean because jobs that are not measured paid for it."""
+        found = {}
+        for own in (key for key in self.by_seed if key[1:] == (policy, metric.name, part)):
+            mine, theirs = (
+                {
+                    seed: (value, self._overall.get(key, {}).get(seed))
+                    for seed, value in self.by_seed.get(key, {}).items()
+                }
+                for key in (own, own._replace(policy=baseline))
+            )
+            found[own.workload] = charge(metric, mine, theirs)
+        return found
+
+    def credited(self, policy: str, baseline: str, metric: Metric, part: str) -> float:
+        """Return the mean of :meth:`differences` with the :meth:`charges`; NaN without differences."""
+        if not (differences := self.differences(policy, baseline, metric.name, part)):
+            return math.nan
+        charges = self.charges(policy, baseline, metric, part).items()
+        total = sum(amount * len(self.by_seed[Key(name, policy, metric.name, part)]) for name, amount in charges)
+        return fmean(differences) + total / len(differences)
 
     def means(self) -> dict[Key, float]:
         """Return the ``mean`` column of ``Comparison.summary``."""

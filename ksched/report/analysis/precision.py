@@ -17,14 +17,14 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
 from ksched.report.analysis.comparison import pairs_and_estimates
-from ksched.report.analysis.estimates import REASONS
+from ksched.report.analysis.estimates import WINDOWS, Estimate
 from ksched.report.analysis.primary import find_name
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
 from ksched.report.page.terms import name_of
-from ksched.report.statistics.intervals import WIDENED
+from ksched.report.statistics.power import LEAST
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
 
@@ -94,7 +94,7 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
             )
         if estimate is not None:
             width = target.width * base / 100 if target.relative else target.width
-            states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate.found))
+            states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate))
     enough = bool(states) and all(state.enough for _, state in states.values())
     stop = Stop(enough, _text(target, states, len(seeds), total, enough))
     record = {"enough": enough, "text": stop.text, "run_ids": sorted({run.run_id for run in results.finished})}
@@ -103,12 +103,14 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
     return stop
 
 
-def _as_displayed(state: statistics.Precision, found: statistics.PairedDifference) -> statistics.Precision:
-    """Judge draws and windows by the interval that the report shows, which is wider than Student's or absent."""
-    if found.method != WIDENED and not found.note.startswith(REASONS):
+def _as_displayed(state: statistics.Precision, estimate: Estimate) -> statistics.Precision:
+    """Judge by the interval that the report shows: that of the typical change, which windows do not have."""
+    typical, found = estimate.typical, estimate.found
+    if math.isnan(typical.estimate) and not found.note.startswith(WINDOWS):
         return state
-    width = found.high - found.low
-    return replace(state, enough=state.enough and width <= state.target, width=width)
+    width = (typical.high - typical.low) * (abs(found.baseline) / 100 if typical.is_relative else 1)
+    needed = math.ceil(found.n * (width / state.target) ** 2) if math.isfinite(width) else state.needed
+    return replace(state, enough=found.n >= LEAST and width <= state.target, width=width, needed=needed)
 
 
 def _text(
@@ -120,7 +122,7 @@ def _text(
 ) -> str:
     name = name_of(target.metric.name, target.metric.label(target.part), target.part)
     asked = (
-        f"Seeds were added until the 95% CI of the paired difference in {name} was "
+        f"Seeds were added until the 95% CI of the typical change in {name} was "
         f"at most {target.width_text} wide for every policy"
     )
     if not states:

@@ -21,8 +21,8 @@ from ksched.report.metrics.registry import Metric
 Key = tuple[str, str]
 """(metric, part)"""
 
-_OF_PODS = ("scheduled_pods", "job_wait_p99", "job_wait_mean")
-_OF_RESOURCE = ("stranded", "imbalance", "allocation")
+_OF_PODS = ("scheduled_pods", "job_wait_mean", "job_wait_p99")
+_OF_RESOURCE = ("stranded", "imbalance")
 _LAST = ("makespan", "failed_pods")
 
 
@@ -40,15 +40,14 @@ def leading_metrics(defined: Container[Key]) -> list[Key]:
 
 
 def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
-    """Choose the default family: the inferred metrics, then scheduled pods, p99 and mean job
-    wait, stranded capacity, imbalance and allocation of the resource most in demand under the baseline, makespan,
-    failed pods.
+    """Choose the default family: scheduled pods, mean and p99 job wait, the stranded capacity and imbalance of the
+    resource most in demand under the baseline, makespan and failed pods.
 
-    Cluster state metrics are means over time, or final values in an untimed replay (``timed`` false); times have no
-    values then. ``pressed``: resources, the most in demand first.
+    Cluster state metrics are means over time. An untimed replay has their final values instead, with the allocation,
+    and no times. ``pressed``: resources, the most in demand first.
     """
-    statistic = "mean" if timed else "final"
-    states = [(f"{name}_{statistic}", resource) for resource in pressed[:1] for name in _OF_RESOURCE]
+    statistic, names = ("mean", _OF_RESOURCE) if timed else ("final", (*_OF_RESOURCE, "allocation"))
+    states = [(f"{name}_{statistic}", resource) for resource in pressed[:1] for name in names]
     return [*((name, "") for name in _OF_PODS), *states, *((name, "") for name in _LAST)]
 
 

@@ -27,7 +27,7 @@ from ksched.report.page.headlines import (
     separating_column,
 )
 from ksched.report.page.leaders import ranks
-from ksched.report.page.numbers import capitalised, listed, p_text, scale
+from ksched.report.page.numbers import COUNTED, capitalised, listed, p_text, scale, shown_change
 from ksched.report.page.terms import VERDICT_NAMES, name_of
 
 _SHAPES = {
@@ -71,28 +71,22 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
     rows = rows[some.astype(bool)]
     if not len(rows):
         return []
-    relative = facet == "workload" and rows["unit"].iloc[0] != "%" and rows["relative"].notna().all()
-    prefix = {"diff": "relative", "lo": "relative_lo", "hi": "relative_hi"} if relative else {}
     frame = rows[["policy", facet, "unit", "verdict"]].copy()
-    for name in ("diff", "lo", "hi"):
-        frame[name] = rows[prefix.get(name, name)]
+    frame[["diff", "lo", "hi", "is_relative"]] = [shown_change(row) for row in rows.to_dict("records")]
+    frame["unit"] = frame["unit"].replace("%", "pp").mask(frame["is_relative"].astype(bool), "%")
     frame["interval"] = [
         "none" if math.isnan(lo) else f"[{lo:+.4g}, {hi:+.4g}]" for lo, hi in zip(frame["lo"], frame["hi"], strict=True)
     ]
     # Without an interval the rule shrinks to the point, so that every panel has an extent.
     frame["lo"], frame["hi"] = frame["lo"].fillna(frame["diff"]), frame["hi"].fillna(frame["diff"])
-    frame["panel"] = [
-        _panel(str(panel), str(unit)) if facet == "title" else str(panel)
-        for panel, unit in zip(frame[facet], frame["unit"], strict=True)
-    ]
+    frame["panel"] = [_panel(str(panel), str(unit)) for panel, unit in zip(frame[facet], frame["unit"], strict=True)]
     present = ordered(list(frame["policy"]), comparison.policies)
     frame = frame[["policy", "panel", "verdict", "diff", "lo", "hi", "interval"]]
     shown = [v for v in VERDICT_COLOURS if v in set(frame["verdict"])]
     frame = frame.assign(result=[VERDICT_NAMES[verdict] for verdict in frame["verdict"]])
     colour = mapped("result", {VERDICT_NAMES[v]: VERDICT_COLOURS[v] for v in shown}, "circle")
     shape = mapped("result", {VERDICT_NAMES[v]: _SHAPES.get(v, "circle") for v in shown}, "circle")
-    unit = "% of the baseline" if relative else "pp" if rows["unit"].iloc[0] == "%" else str(rows["unit"].iloc[0])
-    x = number("diff", None if facet == "title" else unit, axis={"tickCount": 4}, scale={"padding": 8})
+    x = number("diff", axis={"tickCount": 4}, scale={"padding": 8})
     y, details = category("policy", present), tooltip("policy", "result", "interval", diff="difference")
     layers = [
         mark("rule", {"color": NEUTRAL, "strokeDash": [3, 3]}, x={"datum": 0}),
@@ -100,12 +94,11 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
         mark("point", {"filled": True, "size": 90, "opacity": 1}, x=x, y=y, color=colour, shape=shape, tooltip=details),
     ]
     spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
-    caption = "Mean paired difference with its unadjusted 95% CI. Markers show the verdict after Holm correction."
+    caption = "Typical change with its unadjusted 95% CI; without one, that of the mean. Markers show the verdict."
     return [Figure("differences", title, caption, spec)]
 
 
 def _panel(title: str, unit: str) -> str:
-    unit = "pp" if unit == "%" else unit
     return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
 
 
@@ -159,7 +152,9 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     panels: list[Spec] = []
     for column in _ordered_columns(comparison, workload):
         selected = rows_of(rows, column)
-        if selected["value"].nunique() > 1 and len(panels) < MOST_RUN_PANELS:
+        # A count over all windows is no summary of the counts in each.
+        is_total = workload in comparison.continuous and comparison.metrics[column.metric].unit in COUNTED
+        if not is_total and selected["value"].nunique() > 1 and len(panels) < MOST_RUN_PANELS:
             name = column_name(comparison, column)
             panels.append(_runs_panel(comparison, workload, selected, name, column))
     if not panels:
@@ -167,6 +162,8 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     caption = "Dot: one run; bar: the mean."
     if workload in comparison.continuous:
         caption = "Dot: one window; bar: all windows measured together, as in the tables."
+    elif workload in comparison.resampled:
+        caption = "Dot: one draw; bar: the trace itself."
     if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
         caption += f" {listed(behind)} did less work."
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_RUN_PANELS})]

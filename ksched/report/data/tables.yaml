@@ -234,7 +234,7 @@ report:
       title: [text, "The metric's title."]
       unit: [text, "Unit of value, baseline, diff, lo and hi."]
       better: [text, "higher, lower or none: which direction is an improvement."]
-      value: [number, "The policy's mean over the pairs, or its value over all windows.", "`unit`"]
+      value: [number, "The policy's mean over the pairs, over all windows, or on a resampled trace itself.", "`unit`"]
       baseline: [number, "The baseline's mean over the same pairs.", "`unit`"]
       diff: [number, "value minus baseline.", "`unit`"]
       lo: [number, "Lower bound of its 95% confidence interval.", "`unit`"]
@@ -247,13 +247,21 @@ report:
       p: [number, "p of the paired t test.", 0 to 1]
       p_wilcoxon: [number, "p of Wilcoxon's signed-rank test.", 0 to 1]
       p_permutation: [number, "p of the sign-flip permutation test.", 0 to 1]
-      p_holm: [number, "Holm-adjusted p over the primary metrics; NaN for others.", 0 to 1]
-      n: [integer, "Pairs; for windows, the batches that they form.", pairs]
-      method: [text, "Method of the confidence interval."]
+      p_holm: [number, "p_typical, Holm-adjusted over the primary metrics; NaN for others.", 0 to 1]
+      n: [integer, "Pairs.", pairs]
+      method: [text, "Method of the interval of diff."]
       family: [text, "primary (part of the tested family of metrics) or secondary."]
       verdict: [text, "better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable."]
       note: [text, "Caveats for this row."]
       comparable: [yes or no, "False if it favours the side that did less work, or the rules differ."]
+      typical: [number, "The typical change per replicate (Hodges-Lehmann).", "% or `unit`"]
+      typical_lo: [number, "Lower bound of its 95% confidence interval (Wilcoxon).", "% or `unit`"]
+      typical_hi: [number, "Upper bound of its 95% confidence interval.", "% or `unit`"]
+      typical_is_relative: [yes or no, "Whether these three are ratios, in percent, or differences."]
+      p_typical: [number, "p of the signed-rank test that the interval inverts, and the verdict rests on.", 0 to 1]
+      n_better: [integer, "Replicates in which the policy is better; higher if no direction is better.", pairs]
+      n_tied: [integer, "Replicates in which both are equal.", pairs]
+      n_worse: [integer, "The other replicates.", pairs]
 
   summary:
     row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."
@@ -367,3 +375,25 @@ report:
       points: [integer, "normalized times weight.", points]
       total: [integer, "Sum over plugins; null where the node was rejected.", points]
       reason: [text, "Which filter rejected the node and why; empty if none did."]
+
+  causes:
+    row: "One row per policy, metric, grouping and group of jobs. The parts of one grouping add up to the difference."
+    columns:
+      workload: [text, "All other axes but the seed, joined."]
+      policy: [text, "The compared values of the run, joined."]
+      metric: [text, "job_wait_mean or job_completion_mean."]
+      by: [text, "The grouping: size, run time, period or user."]
+      group: [text, "The jobs."]
+      job_share: [number, "Their share of the jobs that have the time under both policies.", 0 to 1]
+      part_s: [number, "Their part of the difference from the baseline.", s]
+      difference_s: [number, "The mean difference of these jobs alone.", s]
+
+  bounds:
+    row: "One row per policy and metric that has a lower bound."
+    columns:
+      workload: [text, "All other axes but the seed, joined."]
+      policy: [text, "The compared values of the run, joined."]
+      metric: [text, "job_completion_mean, makespan or nodes_used."]
+      value: [number, "The policy's value.", "s or nodes"]
+      bound: [number, "The value that no policy can beat with the same work.", "s or nodes"]
+      gap_closed: [number, "The share of the baseline's distance to the bound that the policy closes.", up to 1]

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run
 
 ALL_WINDOWS = "all"
-"""The seed of the windows of a replay taken together."""
+"""The seed of the windows of a replay taken together, and of a resampled trace itself."""
 SEPARATE_WINDOWS = (
     "Each window was replayed separately, without the backlog, time of day and run-time history of the simulated "
     "cluster, and nothing arrived while it drained. Waits can be far too short, and a policy that favours new jobs can "

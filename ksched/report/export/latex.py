@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.headlines import legends, main_columns
+from ksched.report.page.headlines import Column, legends, main_columns, other_primary_columns
 from ksched.report.page.overview import scope, table_notes
 from ksched.report.page.tables import policy_table
 
 _SIGNIFICANCE = {**dict.fromkeys(("better", "worse", "higher", "lower"), "*"), "undecided": " n.s."}
+_MOST_COLUMNS = 5
 _LINE = 110
 """The characters in ``\\scriptsize`` that fit across two columns, besides the space between cells."""
 _NAME = 24
@@ -53,8 +54,19 @@ _ACCENTS = dict(
 
 
 def main_table(comparison: Comparison) -> str:
-    """Format the main table as a ``table*`` with a caption. It needs the package booktabs."""
-    columns = main_columns(comparison)
+    """Format the main table as a ``table*`` with a caption, and further ones if the primary metrics need them.
+
+    They need the package booktabs.
+    """
+    columns = [*main_columns(comparison), *other_primary_columns(comparison)]
+    primary = [one for one in columns if (one.metric, one.part) in comparison.primary]
+    columns = list(dict.fromkeys([*primary, *columns])) if comparison.declared else columns
+    tables = [_table(comparison, columns[at : at + _MOST_COLUMNS]) for at in range(0, len(columns), _MOST_COLUMNS)]
+    macro = [UNICODE_MACRO] if any(r"\kschedchar" in table for table in tables) else []
+    return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *tables]) + "\n"
+
+
+def _table(comparison: Comparison, columns: Sequence[Column]) -> str:
     matrix = policy_table(comparison, columns, comparison.workloads)
     changes = [[cell.small + _SIGNIFICANCE.get(cell.tone, "") for cell in cells] for _, cells in matrix.rows]
     widths = [max(map(len, column)) for column in zip(matrix.columns, *changes, strict=True)]
@@ -85,8 +97,7 @@ def main_table(comparison: Comparison) -> str:
         r"\end{tabular}",
         r"\end{table*}",
     ]
-    macro = [UNICODE_MACRO] if any(r"\kschedchar" in line for line in lines) else []
-    return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *lines]) + "\n"
+    return "\n".join(lines)
 
 
 def _width(name: str) -> int:

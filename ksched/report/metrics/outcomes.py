@@ -141,18 +141,22 @@ _TIMES = {
         "seconds from a job's submission to its completion (JCT); compared on jobs that completed under both policies",
     ),
 }  # fmt: skip
+_TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
+    "p999": ("99.9th percentile", lambda values: float(np.percentile(values, 99.9))),
+    "max": ("Maximum", lambda values: float(values.max())),
+}
 
 
 def _of_times(name: str, statistic: str) -> Metric:
     title, seconds, column, meaning = _TIMES[name]
-    word, reduce = REDUCED[statistic]
+    word, reduce = (REDUCED | _TAILS)[statistic]
 
     def function(run: RunTables) -> float:
         values = seconds(run).to_numpy()
         return reduce(values) if len(values) else math.nan
 
     return Metric(
-        f"{name}_{statistic}", f"{title}, {statistic}", "s", "lower", function,
+        f"{name}_{statistic}", f"{title}, {statistic.replace('p999', 'p99.9')}", "s", "lower", function,
         common=column, whole_jobs=name.startswith("job_"), meaning=f"{word} of the {meaning}.",
     )  # fmt: skip
 
@@ -259,6 +263,7 @@ BUILT_IN: tuple[Metric, ...] = (
     failed_pods,
     preempted_pods,
     *(_of_times(name, statistic) for name in _TIMES for statistic in REDUCED),
+    *(_of_times(name, statistic) for name in ("job_wait", "job_completion") for statistic in _TAILS),
     pending_censored,
     makespan,
     goodput,

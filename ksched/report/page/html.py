@@ -24,6 +24,7 @@ from ksched.report.page.headlines import (
 )
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import describe_workload, describe_workloads, policy_descriptions, table_notes
+from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import COLUMNS as METRIC_COLUMNS
 from ksched.report.page.tables import (
     Cell,
@@ -77,6 +78,7 @@ def render(
         name=comparison.results.name,
         question=comparison.results.question,
         finding=summary.finding(comparison),
+        explanation=explanation(comparison),
         context=_context(comparison),
         warnings=validity.warnings(comparison),
         imports=comparison.results.plan.get("imports", {}),
@@ -102,7 +104,6 @@ def render(
         columns=METRIC_COLUMNS,
         whole=whole(comparison),
         seeds=validity.describe_seed_variation(comparison),
-        power=_power(comparison),
         horizon=validity.horizon(comparison),
         censoring_columns=validity.CENSORING,
         censoring=validity.censoring_table(comparison),
@@ -190,14 +191,6 @@ def _matrices(comparison: Comparison, main: Sequence[Column], others: Sequence[C
         columns = dict.fromkeys([separating_column(comparison), *others])
         return tables + [workload_table(comparison, column) for column in columns]
     return tables + ([policy_table(comparison, others, comparison.workloads)] if others else [])
-
-
-def _power(comparison: Comparison) -> tuple[str, list[str]]:
-    """Return (metric, sentences) of the metric and the first workload that the verdict is about."""
-    column = separating_column(comparison)
-    workload = comparison.workloads[0]
-    scope = f" on {workload}" if len(comparison.workloads) > 1 else ""
-    return f"{column.title}{scope}", validity.describe_power(comparison, workload, column)
 
 
 def _workload(

@@ -1,4 +1,4 @@
-"""Find the policy with the best mean and those close to it; check findings from windows against the whole replay."""
+"""Find the policy with the best mean and those close to it; check its lead against all jobs."""
 
 from __future__ import annotations
 
@@ -7,15 +7,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-import numpy as np
-
 from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT, WITHOUT_SPREAD, Comparison
-from ksched.report.analysis.estimates import Estimate
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.report.analysis.estimates import typical_of
 from ksched.report.page.headlines import Column, cell, column_scale
 from ksched.report.page.terms import clause
 from ksched.report.page.validity import preemption_conflict
-from ksched.report.statistics.batch_means import merged
+from ksched.report.statistics.samples import differences as paired_changes
 
 FEWEST_WORKLOADS = 5
 FEWEST_POLICIES = 3
@@ -35,7 +33,7 @@ class Leaders:
     untested: tuple[str, ...] = ()
     """Those of ``open`` whose difference from the leader could not be tested."""
     overtakers: tuple[str, ...] = ()
-    """Those that catch up with the leader or pass it once the jobs outside the windows count."""
+    """Those that catch up with the leader or pass it once the jobs that are not measured count."""
     after_holm: tuple[str, ...] = ()
     """Those of ``open`` whose difference from the leader is significant before the correction."""
 
@@ -58,7 +56,6 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     seeds = {seed: 0.0 for known in differences.values() for seed in known}
     differences = {comparison.baseline: seeds, **differences}
     sign = -1 if better == "lower" else 1
-    estimates = {policy: comparison.estimate(policy, workload, column.metric, column.part) for policy in differences}
     rows = {policy: comparison.row(policy, workload, column.metric, column.part) for policy in differences}
     gains = {policy: sign * row["diff"] if row else 0.0 for policy, row in rows.items()}
     eligible = [policy for policy in gains if not comparison.shortfalls(policy, workload)]
@@ -67,15 +64,13 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     best = max(eligible, key=gains.__getitem__)
     excluded = tuple(policy for policy in gains if policy not in eligible and gains[policy] >= gains[best])
     others = [policy for policy in eligible if policy != best]
-    pairs = {p: statistics.matched(differences[best], differences[p]) for p in others}
-    found = {p: statistics.paired_difference(*pairs[p], key=f"leaders\0{best}\0{p}") for p in others}
-    is_replay = workload in comparison.continuous
-    if is_replay:
+    if workload in comparison.continuous:
         equal = tuple(p for p in others if gains[p] == gains[best])
     else:
-        equal = tuple(p for p in others if found[p].difference == 0 and found[p].note.startswith(WITHOUT_SPREAD))
+        pairs = {p: statistics.matched(differences[best], differences[p]) for p in others}
+        equal = tuple(p for p in others if gains[p] == gains[best] and not paired_changes(*pairs[p]).any())
     rest = [p for p in others if p not in equal]
-    unadjusted = {p: _p_of_batches(estimates[best], estimates[p]) if is_replay else found[p].p for p in rest}
+    unadjusted = {p: _p_of_lead(comparison, workload, column, best, p) for p in rest}
     p_values = statistics.holm(list(unadjusted.values()))
     untold = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if not p_holm < SIGNIFICANT)
     untested = tuple(p for p, p_holm in zip(rest, p_values, strict=True) if math.isnan(p_holm))
@@ -84,13 +79,18 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     return Leaders(best, equal, untold, excluded, untested, overtaking, after_holm)
 
 
-def _p_of_batches(mine: Estimate | None, other: Estimate | None) -> float:
-    """Test the difference between two policies' replays from their differences to the baseline, which is None."""
-    count = min(one.batches for one in (mine, other) if one)
-    if not count:
+def _p_of_lead(comparison: Comparison, workload: str, column: Column, leader: str, rival: str) -> float:
+    """Test the typical change between two policies. It is 1 if that favours the rival, and NaN without a test."""
+    own, other = (comparison.paired_values(one, workload, column.metric, column.part) for one in (leader, rival))
+    if comparison.baseline in (leader, rival):
+        values = other.set_axis(["baseline", "value"], axis=1) if leader == comparison.baseline else own
+    else:
+        values = own[["value"]].join(other["value"].rename("baseline"), how="inner")
+    metric = comparison.metrics[column.metric]
+    if workload in comparison.continuous or len(values.drop_duplicates()) < 2:
         return math.nan
-    x, y = (np.zeros(count) if one is None or one.parts is None else merged(one.parts, count) for one in (mine, other))
-    return statistics.paired_difference(x, y, interval="t").p
+    found = typical_of(metric, values["value"].to_numpy(), values["baseline"].to_numpy())
+    return found.p if math.isnan(found.p) or (found.estimate < 0) == (metric.better == "lower") else 1.0
 
 
 def _defined(differences: dict[str, float]) -> dict[str, float]:
@@ -116,19 +116,19 @@ def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison |
 
 
 def whole_row(comparison: Comparison, row: Row) -> Row:
-    """Return a row with the values of the whole replay; the row itself unless its windows leave jobs out."""
+    """Return a row with the values over all jobs; the row itself unless its metric leaves jobs out."""
     estimate = comparison.estimate(row["policy"], row["workload"], row["metric"], row["part"])
-    return {**row, **estimate.whole.as_row()} if estimate and estimate.whole else row
+    return {**row, **estimate.whole_row()} if estimate and estimate.whole else row
 
 
 def is_contradicted(comparison: Comparison, row: Row) -> bool:
-    """Test whether the whole replay's difference has another sign than a row's."""
+    """Test whether the jobs that are not measured undo a row's difference."""
     estimate = comparison.estimate(row["policy"], row["workload"], row["metric"], row["part"])
     return bool(estimate and estimate.is_contradicted)
 
 
 def overtakers(comparison: Comparison, workload: str, column: Column, leader: str, rivals: Iterable[str]) -> list[str]:
-    """List the rivals that catch up with ``leader`` or pass it once the jobs outside the windows count."""
+    """List the rivals that catch up with ``leader`` or pass it once the jobs that are not measured count."""
     sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
     gains = {comparison.baseline: (0.0, 0.0)}
     for policy in comparison.policies[1:]:
@@ -138,15 +138,21 @@ def overtakers(comparison: Comparison, workload: str, column: Column, leader: st
         return []
     measured, whole = gains[leader]
     differing = [p for p in rivals if gains.get(p, gains[leader]) != gains[leader]]
-    return [p for p in differing if gains[p][0] <= measured and gains[p][1] >= whole]
+    found = [p for p in differing if gains[p][0] <= measured and gains[p][1] >= whole]
+    row = cell(comparison, leader, workload, column)
+    is_undone = row is not None and comparison.baseline in differing and is_contradicted(comparison, row)
+    return list(dict.fromkeys([*found, comparison.baseline])) if is_undone else found
 
 
 def whole_sentence(comparison: Comparison, row: Row, column: Column) -> str:
-    """State a row's difference on the whole replay and in the windows."""
+    """State a row's difference over all jobs and over the measured ones."""
     whole, shown = whole_row(comparison, row), column_scale(comparison, [column], [row["workload"]])
     place = f" of {row['workload']}" if len(comparison.workloads) > 1 else ""
     own, base = shown.value(whole["value"]), shown.value(whole["baseline"])
+    estimate = comparison.estimate(row["policy"], row["workload"], row["metric"], row["part"])
+    has_interval = bool(estimate and estimate.whole and estimate.whole.has_interval)
+    others = "those of the warm-up or between windows" if has_interval else "services and unfinished jobs"
     return (
-        f"On the whole replay{place}, {row['policy']} has {clause(whole)} ({own} vs {base} under "
-        f"{comparison.baseline}); in the windows, {clause(row)}."
+        f"Over all jobs{place}, with {others}, {row['policy']} has {clause(whole)} ({own} vs {base} under "
+        f"{comparison.baseline}); over the measured ones, {clause(row)}."
     )

@@ -7,8 +7,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from ksched.report.statistics.effect_sizes import relative_is_usable
-
 MINUS = "\N{MINUS SIGN}"
 NOTHING = "\N{EN DASH}"
 COUNTED = ("pods", "jobs", "nodes", "groups")
@@ -104,20 +102,26 @@ def _resolving(chosen: Scale, value: float, most: int) -> Scale:
     return chosen
 
 
-def change(row: Mapping[str, Any], shown: Scale | None = None) -> str:
-    """Format a difference with its 95% CI: "−72.2% [−80.3, −61.0]".
+def has_typical(row: Mapping[Any, Any]) -> bool:
+    """Return whether a row has a typical change to show: one with an interval, which ties have not made zero."""
+    return not math.isnan(row["typical_lo"]) and bool(row["typical"])
 
-    It is absolute, in the unit of ``shown``, for percentages and where the relative interval is not usable.
+
+def shown_change(row: Mapping[Any, Any]) -> tuple[float, float, float, bool]:
+    """Return the change that a report shows, the bounds of its interval, and whether they are relative.
+
+    It is the typical change, or otherwise the difference of the means without an interval.
     """
-    diff, low, high = row["diff"], row["lo"], row["hi"]
-    usable = math.isnan(low) or relative_is_usable((row["relative_lo"], row["relative_hi"]), (low, high))
-    relative = usable and row["unit"] != "%" and not math.isnan(row["relative"])
+    if has_typical(row):
+        return row["typical"], row["typical_lo"], row["typical_hi"], bool(row["typical_is_relative"])
+    relative = row["unit"] != "%" and not math.isnan(row["relative"])
+    return row["relative" if relative else "diff"], math.nan, math.nan, relative
+
+
+def change(row: Mapping[str, Any], shown: Scale | None = None) -> str:
+    """Format :func:`shown_change`: "−72.2% [−80.3, −61.0]". If it is absolute, it has the unit of ``shown``."""
+    diff, low, high, relative = shown_change(row)
     chosen = Scale(1.0, 1, "%") if relative else shown or row_scale(row)
-    if relative:
-        diff = row["relative"]
-        if not math.isnan(low):
-            floor = -100.0 if min(row["value"], row["baseline"]) >= 0 else -math.inf
-            low, high = max(row["relative_lo"], floor), row["relative_hi"]
     # A number printed as 0 would hide its sign. Decimals are shared, unless the smallest number needs several more.
     smallest, middle, _ = sorted(abs(diff if math.isnan(value) else value) for value in (diff, low, high))
     chosen = _resolving(_resolving(chosen, smallest, chosen.digits + 1), middle, 6)

@@ -10,13 +10,13 @@ from statistics import fmean
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, column_name, separating_column
-from ksched.report.page.numbers import capitalised, listed, scale
+from ksched.report.page.headlines import Column, separating_column
+from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 MOST_NAMED = 3
-"""Workloads that are described, and policies whose wins are counted, on the first screen."""
+"""Workloads that are described on the first screen."""
 _ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
 _VARIED = {"window": "windows of the trace", "draw": "draws of the generator"}
 
@@ -39,7 +39,8 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
         fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
     )
     if run.replicate:
-        text += ", measured windows" if workload in comparison.continuous else f", mean per {run.replicate['kind']}"
+        per_replicate = "" if workload in comparison.resampled else f", mean per {run.replicate['kind']}"
+        text += ", measured windows" if workload in comparison.continuous else per_replicate
     text += f": {jobs:,.0f} jobs ({pods:,.0f} pods) on {nodes:,.0f} nodes"
     text += f", submitted over {scale('s', span).value(span)}." if span else "."
     loads = {name: fmean(p.load.get(resource, 0.0) for p in profiles) for resource, name in RESOURCE_NAMES.items()}
@@ -66,7 +67,11 @@ def scope(comparison: Comparison) -> str:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
             opening = f"Values are those of {extent} {count} windows."
-        sentences += [opening, *_wins(comparison)]
+        elif comparison.resampled:
+            units = " or ".join(dict.fromkeys(comparison.resampled.values()))
+            subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
+            opening = f"Values are those of {subject}; intervals describe {count} workloads resampled from its {units}."
+        sentences.append(opening)
     if fixed:
         aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ())))
         subject = f"On {listed(fixed)}, the" if sentences else "The"
@@ -77,50 +82,24 @@ def scope(comparison: Comparison) -> str:
 
 def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     """Label percentiles that are averaged over runs. Those of the windows of a replay are pooled."""
-    if len(comparison.seeds) < 2 or comparison.continuous.issuperset(comparison.workloads):
+    if len(comparison.seeds) < 2 or {*comparison.continuous, *comparison.resampled} >= set(comparison.workloads):
         return []
     if not any(re.search(r"_p\d+$", column.metric) for column in columns):
         return []
     return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
-def replicate_wins(comparison: Comparison, policy: str, column: Column) -> tuple[int, int, int]:
-    """Count the windows or draws in which a policy is better (or higher) than the baseline, worse, and compared."""
-    sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
-    gains = [
-        sign * difference
-        for workload in comparison.replicate_kinds
-        for difference in comparison.differences(policy, workload, column.metric, column.part).values()
-        if not math.isnan(difference)
-    ]
-    return sum(gain > 0 for gain in gains), sum(gain < 0 for gain in gains), len(gains)
-
-
-def _wins(comparison: Comparison) -> list[str]:
-    column = separating_column(comparison)
-    metric = comparison.metrics[column.metric]
-    up, down = ("higher", "lower") if metric.better == "none" else ("better", "worse")
-    counts = {policy: replicate_wins(comparison, policy, column) for policy in comparison.policies[1:]}
-    clauses = []
-    for policy in sorted((p for p in counts if counts[p][2]), key=lambda p: -counts[p][0])[:MOST_NAMED]:
-        better, worse, total = counts[policy]
-        text = f"{policy} is {up} in {better} of {total} {comparison.replicate_name}s and {down} in {worse or 'none'}"
-        less = any(comparison.shortfalls(policy, workload) for workload in comparison.replicate_kinds)
-        clauses.append(f"{text}, but did less work" if less else text)
-    name = capitalised(column_name(comparison, column))
-    return [f"{name} against {comparison.baseline}: {'; '.join(clauses)}."] if clauses else []
-
-
 def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     """Explain the notation of a table, and those of its metrics that are easily misread."""
     notes = []
-    if len(comparison.frame) and comparison.frame["p"].isna().all():
+    if len(comparison.frame) and comparison.frame["p_typical"].isna().all():
         notes.append(f"Below each value: the difference from {comparison.baseline}; pp: percentage points.")
     elif len(comparison.frame):
         notes.append(
-            f"Below each mean: the difference from {comparison.baseline} [95% CI over {comparison.replicate_name}s, "
-            f"unadjusted]; pp: percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm "
-            "correction)."
+            f"Below each value: the typical change from {comparison.baseline} [95% CI over "
+            f"{comparison.replicate_name}s, unadjusted] or, without a CI, the change of the mean; pp: percentage "
+            f"points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction), with the "
+            "numbers of better, tied and worse replicates."
         )
     notes += _percentile_note(comparison, columns)
     for column in columns:

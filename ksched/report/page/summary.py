@@ -26,7 +26,7 @@ from ksched.report.page.headlines import (
     separating_column,
 )
 from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_row, whole_sentence
-from ksched.report.page.numbers import Scale, change, listed, row_scale
+from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
 from ksched.report.page.overview import MOST_NAMED, scope
 from ksched.report.page.terms import Significance, caveat, clause, name_of, row_name, significance
 from ksched.report.page.validity import cannot_separate, preemption_conflict
@@ -58,7 +58,7 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     shown = sorted(by_significance[Significance.SHOWN], key=lambda row: order.get(row["verdict"], 2))
     found = [Statement(_qualified(comparison, r), r["verdict"] if r["verdict"] in order else "neutral") for r in shown]
     by_caveat: dict[str, list[str]] = {}
-    for one in (Significance.LIKELY, Significance.ONE_SEED, Significance.ONE_RUN, Significance.ONE_REPLAY):
+    for one in (one for one in Significance if one not in (Significance.SHOWN, Significance.OPEN, Significance.EQUAL)):
         for row in by_significance[one]:
             by_caveat.setdefault(caveat(row), []).append(_qualified(comparison, row))
     found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
@@ -80,7 +80,7 @@ def _qualified(comparison: Comparison, row: Row) -> str:
 
 
 def _whole_note(comparison: Comparison, row: Row) -> str:
-    return f" (whole replay: {change(whole_row(comparison, row))})" if is_contradicted(comparison, row) else ""
+    return f" (over all jobs: {change(whole_row(comparison, row))})" if is_contradicted(comparison, row) else ""
 
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
@@ -110,7 +110,7 @@ def _untested(comparison: Comparison, row: Row) -> str:
     """Give the direction of a difference that was not tested, and the reason."""
     direction = "higher" if row["diff"] > 0 else "lower" if row["diff"] < 0 else "unchanged"
     if is_contradicted(comparison, row):
-        return f"{direction} in the windows only"
+        return f"{direction} in the measured jobs only"
     return f"{direction} ({caveat(row).partition(', because')[0]})"
 
 
@@ -151,16 +151,16 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
 
 
 def _contradictions(comparison: Comparison) -> list[str]:
-    """State the whole replay's differences in the metric of the finding, where they contradict the windows."""
+    """State the differences over all jobs in the metric of the finding, where they contradict the measured ones."""
     column, rows = separating_column(comparison), []
-    for workload in (w for w in comparison.workloads if w in comparison.continuous):
+    for workload in comparison.workloads:
         ahead = leaders(comparison, workload, column)
         disputed = (ahead.best, *ahead.overtakers) if ahead and ahead.overtakers else ()
         for policy in dict.fromkeys([*disputed, *comparison.policies]):
             row = cell(comparison, policy, workload, column)
             if row and (policy in disputed or is_contradicted(comparison, row)):
                 rows.append(row)
-    more = [f"The whole replay disagrees in {len(rows) - MOST_NAMED} more cases."] if len(rows) > MOST_NAMED else []
+    more = [f"All jobs disagree in {len(rows) - MOST_NAMED} more cases."] if len(rows) > MOST_NAMED else []
     return [*(whole_sentence(comparison, row, column) for row in rows[:MOST_NAMED]), *more]
 
 
@@ -183,7 +183,7 @@ def _best_variants(comparison: Comparison) -> list[str]:
             values = " or ".join(policy.removeprefix(f"{family}, ") for policy in best[:MOST_NAMED])
             place = f" on {workload}" if len(comparison.workloads) > 1 else ""
             if overtakers(comparison, workload, column, best[0], means):
-                sentences.append(f"The windows and the whole replay disagree on the best variant of {family}{place}.")
+                sentences.append(f"The measured jobs and all jobs disagree on the best variant of {family}{place}.")
                 continue
             name = column_name(comparison, column)
             value = mean_text(comparison, best[0], workload, column)
@@ -202,7 +202,7 @@ def _answer(comparison: Comparison) -> str:
         return f"No run can be paired with a finished run of {comparison.baseline}."
     if cannot_separate(comparison):
         if _contradictions(comparison):
-            return "No difference in the windows, which leave jobs out."
+            return "No difference in the measured jobs."
         return "No difference: every metric is equal under all policies."
     if conflict := preemption_conflict(comparison):
         return f"No winner: {conflict}. Set on_preemption."
@@ -223,9 +223,9 @@ def _answer(comparison: Comparison) -> str:
     if ahead.overtakers:
         beats = _better(comparison, workload, column)
         others = f" Significantly better than {comparison.baseline}: {listed(beats)}." if beats else ""
-        return f"No winner in {name}: the windows leave jobs out, and the whole replay does not confirm them.{others}"
+        return f"No winner in {name}: the jobs that are not measured offset the lead.{others}"
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
-        return _baseline_ahead(comparison, column, ahead)
+        return _baseline_ahead(comparison, column, ahead) + _typical_gains(comparison, workload, column)
     answer = _policy_ahead(comparison, workload, column, ahead)
     return f"Among the other policies: {answer}" if ahead.excluded else answer
 
@@ -245,6 +245,17 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     if level:
         wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"
     return f"{wording}.{_unproven(ahead, f'The lead of {baseline}', {p: p for p in ahead.open})}"
+
+
+def _typical_gains(comparison: Comparison, workload: str, column: Column) -> str:
+    """Name the policies that gain in a typical replicate, although the baseline leads."""
+    rows = (cell(comparison, policy, workload, column) for policy in comparison.policies[1:])
+    return "".join(
+        f" {row['policy']} is better in {row['n_better']} of {row['n']} {comparison.replicate_name}s, but "
+        f"{str(row['note']).partition(';')[0]}."
+        for row in rows
+        if row and significance(row) is Significance.CONTRADICTED and row["n_better"] > row["n_worse"]
+    )
 
 
 def _unproven(ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:
@@ -270,22 +281,37 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     level = significance(row)
     beats = [] if level is Significance.SHOWN else _better(comparison, workload, column)
     others = f" Significantly better than {baseline}: {listed(beats)}." if beats else ""
+    if level is Significance.CONTRADICTED:
+        why = str(row["note"]).partition(";")[0]
+        typical = f"The typical change of {best} is {change(row)}"
+        return f"No winner in {row_name(row)}. {typical}, but {why} ({means} under {baseline}).{others}"
     if level is Significance.OPEN:
         return (
             f"No winner in {row_name(row)}: {best} {'are' if tied else 'is'} ahead of {baseline} ({means}), but the "
-            f"difference is {caveat(row)}.{others}"
+            f"difference is {caveat(row)}.{_evidence(comparison, row)}{others}"
         )
     established = level in (Significance.SHOWN, Significance.ONE_RUN)
     verb = ("do best" if tied else "does best") if established else "are ahead" if tied else "is ahead"
     wording = f"{best} {verb}: {clause(row)} than {baseline} ({means})"
     if note := caveat(row, comparison.test_count(row["policy"], row["workload"])):
         wording += f"; {note}"
+    wording += f".{_evidence(comparison, row)}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
     if jct is not None and jct is not row:
-        wording += f". Mean JCT: {change(jct) if jct['diff'] else 'equal'}{_whole_note(comparison, jct)}"
-    wording += f".{_trade_off(comparison, workload, ahead.best)}{others}"
+        wording += f" Mean JCT: {change(jct) if jct['diff'] else 'equal'}{_whole_note(comparison, jct)}."
+    wording += f"{_trade_off(comparison, workload, ahead.best)}{others}"
     rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline}
     return wording + _unproven(ahead, "The lead", rivals)
+
+
+def _evidence(comparison: Comparison, row: Row) -> str:
+    """Count the replicates that a policy wins, and state its typical change."""
+    if row["n"] < 2 or significance(row) is Significance.ONE_RUN:
+        return ""
+    name = comparison.replicate_name
+    wins = f" It is better in {row['n_better']} of {row['n']} {name}s"
+    wins += f" and tied in {row['n_tied']}" if row["n_tied"] else ""
+    return f"{wins}; the typical change is {change(row)}." if has_typical(row) else f"{wins}."
 
 
 def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
@@ -301,10 +327,11 @@ def _trade_off(comparison: Comparison, workload: str, policy: str) -> str:
     clauses = [
         clause(row) if significance(row) is Significance.SHOWN else f"possibly {clause(row)}"
         for row in filter(_for_the_worse, primary)
-        if significance(row) is not Significance.OPEN and not is_contradicted(comparison, row)
+        if significance(row) not in (Significance.OPEN, Significance.CONTRADICTED)
+        and not is_contradicted(comparison, row)
     ]
     wholes = [whole_row(comparison, row) for row in primary if is_contradicted(comparison, row)]
-    clauses += [f"{clause(row)} on the whole replay" for row in wholes if _for_the_worse(row)]
+    clauses += [f"{clause(row)} over all jobs" for row in wholes if _for_the_worse(row)]
     return f" Trade-off: {listed(clauses)}." if clauses else ""
 
 
@@ -358,7 +385,7 @@ def _rank_sentence(comparison: Comparison, column: Column) -> str:
         return ""
     apart = found.critical_difference
     level = [p for p, rank in zip(found.policies, found.ranks, strict=True) if rank - found.ranks[0] <= apart]
-    is_overtaken = any(overtakers(comparison, w, column, level[0], found.policies) for w in comparison.continuous)
+    is_overtaken = any(overtakers(comparison, w, column, level[0], found.policies) for w in comparison.workloads)
     if is_overtaken or _mostly_did_less(comparison, level[0]):
         return ""
     if len(level) == 1:
@@ -375,5 +402,5 @@ def tested_text(comparison: Comparison) -> str:
     chosen = "from the experiment file" if comparison.declared else "the default set"
     return (
         f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory. "
-        "A metric that is equal in every pair, or restates another, adds no test."
+        "A metric that restates another, or ties too often to be significant, adds no test."
     )

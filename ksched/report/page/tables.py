@@ -13,8 +13,8 @@ from ksched.report.analysis.comparison import UNDER_BOTH, Comparison
 from ksched.report.charts.figure import Figure
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, cell, column_scale, headline_columns, value_text, work_mark
-from ksched.report.page.numbers import NOTHING, Scale, change, p_text, scale
-from ksched.report.page.terms import VERDICT_NAMES, caveat, display_name
+from ksched.report.page.numbers import Scale, change, has_typical, p_text, scale
+from ksched.report.page.terms import VERDICT_NAMES, caveat, display_name, replicate_counts
 
 
 @dataclass(frozen=True)
@@ -115,11 +115,12 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
     if row["verdict"] == "equal":
         return Cell(own, "equal", "equal")
     verdict = "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]]
+    verdict = f"{verdict} ({counts})" if verdict and (counts := replicate_counts(row)) else verdict
     return Cell(own, change(row, shown) + work_mark(row), str(row["verdict"]), _hint(row), verdict)
 
 
 def _hint(row: Mapping[str, Any]) -> str:
-    labels = {"p": "unadjusted p", "p_holm": "Holm-adjusted p"}
+    labels = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p"}
     parts = [f"{label}: {p_text(row[key])}" for key, label in labels.items() if not math.isnan(row[key])]
     return "; ".join(filter(None, [*parts, str(row["note"])]))
 
@@ -137,6 +138,8 @@ class Section:
     tables: Sequence[Matrix] = ()
     figures: Sequence[Figure] = ()
     data: Mapping[str, pd.DataFrame] = field(default_factory=dict)
+    is_open: bool = False
+    """Whether the page shows it without a click."""
 
     @property
     def has_content(self) -> bool:
@@ -167,7 +170,7 @@ def job_counts(comparison: Comparison) -> Matrix:
     ]
     workloads = len(comparison.workloads)
     corner = "jobs" if workloads == 1 else f"jobs of {workloads} workloads"
-    is_mean = len(comparison.seeds) > 1 and len(comparison.continuous) < workloads
+    is_mean = len(comparison.seeds) > 1 and len({*comparison.continuous, *comparison.resampled}) < workloads
     return Matrix("", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if is_mean else corner)
 
 
@@ -179,8 +182,8 @@ def _total(comparison: Comparison, policy: str, metric: str) -> float:
 MOST_ROWS = 3000
 """A larger experiment has its statistics in tables/ only, and the headline metrics here."""
 COLUMNS = (
-    "policy", "value", "baseline", "difference", "95% CI", "relative (%)", "95% CI",
-    "Hedges' g", "rank-biserial", "p (t)", "p (Wilcoxon)", "p (permutation)", "p (Holm)", "n", "verdict", "note",
+    "policy", "value", "baseline", "difference", "relative (%)", "typical change [95% CI]", "better/tied/worse",
+    "p", "p (Holm)", "verdict", "note",
 )  # fmt: skip
 
 
@@ -240,17 +243,10 @@ def _statistics(row: Mapping[str, Any], shown: Scale) -> list[str]:
     relative = Scale(1.0, 2 if abs(row["relative"]) < 1 else 1, "")
     return [
         shown.signed(row["diff"]),
-        shown.interval(row["lo"], row["hi"]),
         relative.signed(row["relative"]),
-        relative.interval(row["relative_lo"], row["relative_hi"]),
-        _size(row["effect"]),
-        _size(row["rank_biserial"]),
-        *(p_text(row[p]) for p in ("p", "p_wilcoxon", "p_permutation", "p_holm")),
-        str(row["n"]),
+        change(row, shown) if has_typical(row) else "",
+        replicate_counts(row),
+        *(p_text(row[p]) for p in ("p_typical", "p_holm")),
         "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]],
         str(row["note"]),
     ]
-
-
-def _size(effect: float) -> str:
-    return NOTHING if math.isnan(effect) else Scale(1.0, 2, "").signed(effect)

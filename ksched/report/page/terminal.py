@@ -1,4 +1,4 @@
-"""The table a comparison ends with in the terminal."""
+"""The full summary of a comparison in the terminal."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from ksched.report.page.headlines import (
     separating_column,
 )
 from ksched.report.page.overview import describe_workloads, policy_descriptions, table_notes
+from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import (
     Cell,
     Matrix,
@@ -28,7 +29,7 @@ from ksched.report.page.tables import (
     policy_table,
 )
 
-_STYLES = {"better": "green", "worse": "red", "higher": "cyan", "lower": "cyan", "neutral": "cyan"}
+STYLES = {"better": "green", "worse": "red", "higher": "cyan", "lower": "cyan", "neutral": "cyan"}
 _SIGNS = {"better": "+", "worse": "-"}
 _GAP = 2
 _NAME = 22
@@ -46,7 +47,7 @@ def comparison_table(
 ) -> RenderableType:
     """Summarize a comparison for the terminal: finding, workload, job balance and the main metrics.
 
-    A cell holds a policy's mean, its paired difference from the baseline with the 95% confidence interval and, for a
+    A cell holds a policy's mean, its typical change from the baseline with the 95% confidence interval and, for a
     primary metric, the verdict after Holm correction.
 
     Args:
@@ -64,6 +65,7 @@ def comparison_table(
         Workload generated (synthetic): 38 jobs (40 pods) on 6 nodes, ...
     """
     parts: list[RenderableType] = [Text(summary.finding(comparison), style="bold")]
+    parts += map(Text, explanation(comparison))
     parts += [Text(f"! {text}", style="yellow") for text in validity.warnings(comparison)]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
@@ -113,7 +115,7 @@ def _policies(comparison: Comparison) -> list[Text]:
         paragraphs.append(Text.assemble((policy, "bold"), f"  {known[policy]}" if known[policy] else ""))
         findings = summary.statements(comparison, policy) if policy != comparison.baseline else []
         paragraphs += [
-            Text(f"  {_SIGNS.get(one.tone, '.')} {one.text}", style=_STYLES.get(one.tone, "")) for one in findings
+            Text(f"  {_SIGNS.get(one.tone, '.')} {one.text}", style=STYLES.get(one.tone, "")) for one in findings
         ]
     return [*paragraphs, Text("")]
 
@@ -144,4 +146,4 @@ def _tables(matrix: Matrix, width: int) -> list[Table]:
 
 def _cell(cell: Cell) -> Text:
     below = "".join(f"\n{line}" for line in (cell.small, cell.verdict.replace("p = ", "p=")) if line)
-    return Text.assemble(cell.text, (below, _STYLES.get(cell.tone, "dim")))
+    return Text.assemble(cell.text, (below, STYLES.get(cell.tone, "dim")))

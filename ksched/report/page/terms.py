@@ -16,10 +16,11 @@ from typing import Any
 from ksched import features
 from ksched.report import statistics
 from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT
-from ksched.report.analysis.estimates import REASONS
+from ksched.report.analysis.estimates import OBJECTIONS, WINDOWS
 from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import COUNTED, Scale, capitalised, p_text, row_scale
+from ksched.report.statistics.signed_ranks import fewest_replicates
 
 FEW = 0.01
 """Relative differences below this percentage are reported only as being below it."""
@@ -31,12 +32,13 @@ _TIMES = {
     "job_completion": "JCT",
     "completion": "pod completion time",
 }
+_TAILS = {"p999": "p99.9", "max": "maximum"}
 _STATES = {"allocation": "utilisation", "imbalance": "load imbalance", "stranded": "fragmentation"}
 TERMS: Mapping[str, str] = {
     **{
         f"{name}_{statistic}": f"{word} {term}"
         for name, term in _TIMES.items()
-        for statistic, word in {"mean": "mean", "p50": "median", "p95": "p95", "p99": "p99"}.items()
+        for statistic, word in {"mean": "mean", "p50": "median", "p95": "p95", "p99": "p99", **_TAILS}.items()
     },
     **{
         f"{name}_{statistic}": f"{word}{{part}} {term}"
@@ -137,9 +139,11 @@ class Significance(Enum):
     SHOWN = "holds after the correction for the number of metrics tested"
     LIKELY = "the interval leaves zero out, but the corrected test does not, or the metric was not tested"
     OPEN = "the interval has zero in it"
+    CONTRADICTED = "the interval leaves zero out, but the means, all jobs or the trace itself object"
     ONE_SEED = "a single pair has no interval"
+    FEW = "too few replicates for an interval"
     ONE_RUN = "all seeds give the same run"
-    ONE_REPLAY = "the windows of one replay give no independent batches"
+    ONE_REPLAY = "the windows of one replay have no interval"
 
 
 def significance(row: Mapping[str, Any]) -> Significance:
@@ -148,18 +152,22 @@ def significance(row: Mapping[str, Any]) -> Significance:
         return Significance.EQUAL
     if row["verdict"] in ("better", "worse", "higher", "lower", INCOMPARABLE):
         return Significance.SHOWN
-    if str(row["note"]).startswith(REASONS):
+    if str(row["note"]).startswith(WINDOWS):
         return Significance.ONE_REPLAY
+    if str(row["note"]).startswith(OBJECTIONS):
+        return Significance.CONTRADICTED
     if row["n"] == 1:
         return Significance.ONE_SEED
     if str(row["note"]).startswith(statistics.NO_REPLICATION):
         return Significance.ONE_RUN
-    # Pairs that all differ by the same have no interval, only signs.
-    return (
-        Significance.LIKELY
-        if row["diff"] and (math.isnan(row["lo"]) or row["lo"] * row["hi"] > 0)
-        else Significance.OPEN
-    )
+    if math.isnan(row["p_typical"]):
+        return Significance.FEW
+    return Significance.LIKELY if row["p_typical"] < SIGNIFICANT else Significance.OPEN
+
+
+def replicate_counts(row: Mapping[str, Any]) -> str:
+    """Format in how many replicates a policy is better, tied and worse: "7/0/1"; "" for a single one."""
+    return f"{row['n_better']}/{row['n_tied']}/{row['n_worse']}" if row["n"] > 1 else ""
 
 
 def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
@@ -172,12 +180,14 @@ def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
     if found is Significance.ONE_RUN:
         return "identical replicates, no CI"
     if found is Significance.ONE_REPLAY:
-        return f"no CI, because {str(row['note']).partition(';')[0]}"
+        return f"no CI, because {WINDOWS}"
+    if found is Significance.FEW:
+        return f"too few replicates for a CI ({row['n']} of {fewest_replicates()})"
+    if found is Significance.CONTRADICTED:
+        return f"no verdict, because {str(row['note']).partition(';')[0]}"
     if row["verdict"] == "exploratory":
         return "not tested"
     if found is Significance.OPEN:
         return "not significant"
-    if row["p"] >= SIGNIFICANT:
-        return f"not significant ({'sign' if math.isnan(row['lo']) else 't'} test, p = {p_text(row['p'])})"
     family = f" correction for {tested} metrics" if tested > 1 else ""
     return f"not significant after Holm{family} (p = {p_text(row['p_holm'])})"

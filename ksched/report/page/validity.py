@@ -8,18 +8,18 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import pandas as pd
 
-from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.estimates import CORRELATED, GROWING, NOT_OVERALL
+from ksched.report.analysis.comparison import PRIMARY, Comparison
+from ksched.report.analysis.estimates import WINDOWS
+from ksched.report.analysis.primary import leading_metrics
 from ksched.report.analysis.work import KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, ordered, rows_of
-from ksched.report.page.numbers import capitalised, listed, row_scale, scale
-from ksched.report.page.terms import row_name
-from ksched.report.statistics.intervals import CALIBRATED_FROM
-from ksched.traces.schema import REPEATED_BY_RUNS
+from ksched.report.page.headlines import ordered
+from ksched.report.page.numbers import capitalised, listed, scale
+from ksched.report.statistics.signed_ranks import fewest_replicates
 
+NEEDS_DRAWS = "windows give no verdict; for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
+_WARNING = "warning: "
 _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 
 
@@ -29,9 +29,9 @@ def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool
     return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
 
 
-def warnings(comparison: Comparison) -> list[str]:
-    """Collect the warnings about a comparison, one paragraph each."""
-    found = [*_of_imports(comparison), *rule_warnings(comparison), *of_runs(comparison)]
+def warnings(comparison: Comparison, *, with_notes: bool = True) -> list[str]:
+    """Collect the warnings about a comparison, one paragraph each, and the :func:`import_notes`."""
+    found = [*_incomplete(comparison), *_of_imports(comparison), *rule_warnings(comparison), *of_runs(comparison)]
     if cannot_separate(comparison):
         found.append(
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
@@ -46,13 +46,21 @@ def warnings(comparison: Comparison) -> list[str]:
     found += _never_ran(comparison)
     found += _replication(comparison)
     found += _windows(comparison)
+    return [*found, *(import_notes(comparison) if with_notes else ())]
+
+
+def _incomplete(comparison: Comparison) -> list[str]:
+    """Warn of failed metrics, and of runs that failed or have not finished."""
+    found = []
     if comparison.failed_metrics:
         names = listed(list(comparison.failed_metrics))
         found.append(f"Metrics omitted because they failed on a run: {names}.")
     results = comparison.results
     done = len({run.run_id for run in results.finished})
     if results.failed:
-        found.append(f"{len(results.failed)} of {results.planned} runs failed and are left out; the errors are below.")
+        found.append(
+            f"{len(results.failed)} of {results.planned} runs failed and are left out; the report has the errors."
+        )
     if results.stopped:
         found.append(results.stopped)
     elif done + len(results.failed) < results.planned:
@@ -62,14 +70,22 @@ def warnings(comparison: Comparison) -> list[str]:
 
 
 def _of_imports(comparison: Comparison) -> list[str]:
-    """Repeat the notes of each trace's import: a paragraph for each warning, and one for the rest."""
+    """Repeat the warnings of each trace's import, except those that its runs repeat."""
+    repeated = {_WARNING + text for run in comparison.results.finished for text in run.facts.get("warnings") or ()}
+    return [
+        f"Trace {name}: {note.removeprefix(_WARNING)}."
+        for name, imported in comparison.results.plan.get("imports", {}).items()
+        for note in imported["notes"]
+        if note.startswith(_WARNING) and note not in repeated
+    ]
+
+
+def import_notes(comparison: Comparison) -> list[str]:
+    """State, in a paragraph for each trace, what its import inferred, changed or left out."""
     found = []
     for name, imported in comparison.results.plan.get("imports", {}).items():
-        warned = [note for note in imported["notes"] if note.startswith("warning: ")]
-        own = [note for note in warned if not note.startswith(REPEATED_BY_RUNS)]
-        found += [f"Trace {name}: {note.removeprefix('warning: ')}." for note in own]
-        if others := [note for note in imported["notes"] if note not in warned]:
-            found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in others))
+        if notes := [note for note in imported["notes"] if not note.startswith(_WARNING)]:
+            found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in notes))
     return found
 
 
@@ -123,7 +139,9 @@ def _never_ran(comparison: Comparison) -> list[str]:
         )
         missed = float(means.get(("unscheduled_pods", ""), 0.0))
         if missed:
-            total = _per_replay(comparison, comparison.censoring, policy, "created")
+            total = missed + float(means.get(("scheduled_pods", ""), 0.0))
+            if not comparison.resampled:
+                total = _per_replay(comparison, comparison.censoring, policy, "created")
             reasons = means[means.index.get_level_values("metric") == "unscheduled_by_reason"].droplevel("metric")
             shown = scale("pods", total).plain if missed >= 1 else "{:,.2f}".format
             detail = ", ".join(
@@ -146,7 +164,12 @@ def _per_replay(comparison: Comparison, counts: pd.DataFrame, policy: str, colum
 def _same_outcome(comparison: Comparison) -> list[str]:
     """Warn if every replica has the same times under all policies, and only nodes differ."""
     overlap = comparison.overlap
-    if not len(overlap) or overlap["retimed"].any() or not overlap["moved"].any():
+    if (
+        leading_metrics(comparison.defined)
+        or not len(overlap)
+        or overlap["retimed"].any()
+        or not overlap["moved"].any()
+    ):
         return []
     if overlap[["finished_here_only", "finished_there_only"]].to_numpy().any():
         return []
@@ -163,15 +186,22 @@ def _replication(comparison: Comparison) -> list[str]:
         if _measured_in_part(comparison, comparison.workloads):
             return [f"Every {comparison.replicate_name} gives the same differences, which have no confidence interval."]
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
-    counts = comparison.frame["n"][comparison.frame["lo"].notna()]
-    if comparison.replicate_kinds and len(counts) and (count := counts.max()) < CALIBRATED_FROM:
-        is_merged = count < len(comparison.seeds) and comparison.continuous
-        name = "independent batches of windows" if is_merged else f"{comparison.replicate_name}s"
-        return [
-            f"With only {count} {name}, intervals of skewed metrics such as wait may be too narrow; use at least "
-            f"{CALIBRATED_FROM}."
-        ]
-    return []
+    rows = decided[(decided["family"] == PRIMARY) & ~decided["workload"].isin(comparison.continuous)]
+    if not len(rows) or leading_metrics(comparison.defined):
+        return []
+    tests = min(comparison.test_count(*cell) for cell in zip(rows["policy"], rows["workload"], strict=True))
+    has_verdict = rows["verdict"].isin(["better", "worse", "higher", "lower"]).any()
+    text = unreachable(int(rows["n"].max()), tests, comparison.replicate_name)
+    return [f"{capitalised(text)}."] if text and not has_verdict else []
+
+
+def unreachable(replicates: int, tests: int, name: str) -> str:
+    """Say why so many replicates cannot give a verdict on so many metrics; "" if they can."""
+    if replicates >= (needed := fewest_replicates(max(tests, 1))):
+        return ""
+    metrics = f" on {tests} primary metrics" if tests > 1 else ""
+    fewer = ", or name fewer under 'primary'" if replicates >= fewest_replicates() else ""
+    return f"{replicates} {name}s cannot give a verdict{metrics}; use at least {needed}{fewer}"
 
 
 def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
@@ -180,22 +210,10 @@ def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
 
 
 def _windows(comparison: Comparison) -> list[str]:
-    """Warn about windows that were replayed separately, or that do not support a test of the primary metrics."""
+    """Warn about windows that were replayed separately, or that give no verdict."""
     found = method_warnings(comparison.results)
-    rows = comparison.frame[comparison.frame["family"] == "primary"]
-    consequences = {
-        GROWING: "The difference {extent}, and depends on the length of the trace.",
-        CORRELATED: "The difference {extent}; a longer trace or draws show whether it generalises.",
-        NOT_OVERALL: "The jobs outside the windows offset the difference.",
-    }
-    for reason, consequence in consequences.items():
-        affected = rows[rows["note"].astype(str).str.startswith(reason)]
-        if len(affected):
-            names = listed(list(dict.fromkeys(map(row_name, affected.to_dict("records"))))[:3])  # type: ignore[arg-type]
-            place = f" on {listed(list(affected['workload'].unique()))}" if len(comparison.workloads) > 1 else ""
-            is_part = _measured_in_part(comparison, affected["workload"].unique())
-            extent = "holds for the measured windows only" if is_part else "is exact for this trace"
-            found.append(f"No confidence interval for {names}{place}: {reason}. {consequence.format(extent=extent)}")
+    if comparison.frame["note"].astype(str).str.startswith(WINDOWS).any():
+        found.append(f"{capitalised(NEEDS_DRAWS)}.")
     return found
 
 
@@ -208,32 +226,6 @@ def describe_seed_variation(comparison: Comparison) -> str:
         f"Intervals cover variation between {comparison.replicate_name}s ({'; '.join(labels)}). Time averages cover "
         "each measurement interval, and job metrics the jobs submitted in it."
     )
-
-
-def describe_power(comparison: Comparison, workload: str, column: Column) -> list[str]:
-    """Describe, per policy, the detectable difference and the seeds needed to detect one percent."""
-    messages, pairs = [], rows_of(comparison.pairs, column)
-    for policy in comparison.policies[1:]:
-        row = comparison.row(policy, workload, column.metric, column.part)
-        selected = pairs[(pairs["policy"] == policy) & (pairs["workload"] == workload)]
-        if row is None or not len(selected) or workload in comparison.continuous:
-            continue
-        tests = comparison.frame[
-            (comparison.frame["policy"] == policy)
-            & (comparison.frame["workload"] == workload)
-            & comparison.frame["p_holm"].notna()
-            & (comparison.frame["verdict"] != "equal")
-        ]
-        alpha = SIGNIFICANT / max(1, len(tests))
-        note = statistics.power_note(selected["value"].to_numpy(), selected["baseline"].to_numpy(), alpha=alpha)
-        if note.note or note.needed is None:
-            continue
-        detectable = f"{row_scale(row).value(note.detectable)} ({note.detectable_percent:.0f}% of the baseline)"
-        messages.append(
-            f"{policy}: {note.n} {comparison.replicate_name}s detect {detectable}; 1% needs about "
-            f"{note.needed:,} (conservatively {note.needed_cautious:,})."
-        )
-    return messages
 
 
 def horizon(comparison: Comparison) -> str:

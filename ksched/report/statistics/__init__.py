@@ -5,8 +5,8 @@ difference, so most functions work on paired differences.
 
 Modules:
     paired: The complete comparison of two policies, its significance tests and Holm's correction.
-    intervals: Confidence intervals of a mean, also over draws or windows of a workload.
-    batch_means: Independent batches from the windows of one replay.
+    signed_ranks: The typical change per replicate, on which a report's verdicts rest.
+    intervals: Confidence intervals of a mean.
     effect_sizes: Standardized, rank-based and relative effects.
     power: Required seeds, detectable differences and the sequential stopping rule.
     resampling: Block and job bootstraps for a single trace.

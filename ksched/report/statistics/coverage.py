@@ -18,16 +18,14 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.common.randomness import resampling_generator
-from ksched.report.statistics import batch_means
 from ksched.report.statistics.intervals import (
     Method,
     mean_interval,
     t_interval,
-    widened_interval,
-    widened_relative_interval,
 )
 from ksched.report.statistics.power import enough
 from ksched.report.statistics.samples import Floats
+from ksched.report.statistics.signed_ranks import typical_change
 
 
 class Queue(NamedTuple):
@@ -48,16 +46,14 @@ QUEUES = {
 PAIRS = {"SJF": ("SJF", "FIFO"), "10% faster": ("faster", "FIFO"), "A/A": ("random", "random again")}
 """Name -> the policy and its baseline."""
 JOBS = 150
-"""Jobs of a draw or window."""
+"""Jobs of a draw."""
 
 
 class Coverage(NamedTuple):
-    """Shares of experiments: those with an interval, those of them whose interval holds the truth, and rejections."""
+    """Shares of experiments: those whose interval holds the true mean or the true typical change, and rejections."""
 
-    with_interval: float
     student: float
-    absolute: float
-    relative: float
+    typical: float
     significant: float
 
 
@@ -79,61 +75,32 @@ def waits(arrivals: Floats, sizes: Floats, ranks: Floats) -> Floats:
 
 
 @cache
-def _traces(name: str, windows: int, jobs: int, count: int, seed: int) -> dict[str, tuple[Floats, Floats]]:
-    """Simulate ``count`` traces. Return, by policy, each window's mean wait and each trace's number of batches."""
-    queue, rng, total = QUEUES[name], resampling_generator(f"{seed}/{name}/{windows}/{jobs}"), windows * jobs
-    found: dict[str, list[tuple[Floats, int]]] = {}
+def _draws(name: str, count: int, seed: int) -> dict[str, Floats]:
+    """Simulate ``count`` draws, and return each one's mean wait by policy."""
+    queue, rng = QUEUES[name], resampling_generator(f"{seed}/{name}")
+    found: dict[str, list[float]] = {}
     for _ in range(count):
-        load = queue.load * rng.lognormal(-(queue.load_sigma**2) / 2, queue.load_sigma, windows)
-        arrivals = np.cumsum(rng.exponential(1 / np.repeat(load, jobs)))
-        sizes = rng.lognormal(-(queue.size_sigma**2) / 2, queue.size_sigma, total)
+        load = queue.load * rng.lognormal(-(queue.load_sigma**2) / 2, queue.load_sigma)
+        arrivals = np.cumsum(rng.exponential(1 / load, JOBS))
+        sizes = rng.lognormal(-(queue.size_sigma**2) / 2, queue.size_sigma, JOBS)
         policies = {"FIFO": (sizes, arrivals), "SJF": (sizes, sizes), "faster": (0.9 * sizes, arrivals)}
-        for policy, inputs in (policies | {one: (sizes, rng.random(total)) for one in PAIRS["A/A"]}).items():
-            waited = waits(arrivals, *inputs)
-            batches = batch_means.batching(batch_means.backlog(arrivals, waited), np.arange(0.0, total, jobs)).count
-            found.setdefault(policy, []).append((waited.reshape(windows, jobs).mean(axis=1), batches))
-    return {policy: (np.array([m for m, _ in rows]), np.array([b for _, b in rows])) for policy, rows in found.items()}
+        for policy, inputs in (policies | {one: (sizes, rng.random(JOBS)) for one in PAIRS["A/A"]}).items():
+            found.setdefault(policy, []).append(float(waits(arrivals, *inputs).mean()))
+    return {policy: np.array(means) for policy, means in found.items()}
 
 
 def draw_coverage(queue: str, pair: str, n: int, *, rounds: int, seed: int) -> Coverage:
-    """Measure the coverage of the difference in mean wait over ``n`` independent draws."""
-    x, y = (_traces(queue, 1, JOBS, 3 * rounds, seed)[policy][0][:, 0] for policy in PAIRS[pair])
+    """Measure the coverage of the change in mean wait over ``n`` independent draws."""
+    x, y = (_draws(queue, 3 * rounds, seed)[policy] for policy in PAIRS[pair])
     chosen = resampling_generator(f"{seed}/{queue}/{n}").integers(0, len(x), (rounds, n))
-    return _coverage([(x[rows], y[rows]) for rows in chosen], rounds, y if pair == "A/A" else x, y)
+    mean, typical = float((x - y).mean()), typical_change(x, y).estimate
+    student = [t_interval(x[rows] - y[rows]) for rows in chosen]
+    ranks = [(one.low, one.high) for one in (typical_change(x[rows], y[rows]) for rows in chosen)]
 
+    def covered(intervals: Sequence[tuple[float, float]], value: float) -> float:
+        return sum(low <= value <= high for low, high in intervals) / rounds
 
-def window_coverage(queue: str, pair: str, n: int, *, jobs: int = JOBS, rounds: int, seed: int) -> Coverage:
-    """Measure the same over ``n`` windows of one trace. The truth is the mean over all traces of this length."""
-    (x, own), (y, other) = (_traces(queue, n, jobs, rounds, seed)[policy] for policy in PAIRS[pair])
-    samples = [
-        (batch_means.merged(x[row], int(count)), batch_means.merged(y[row], int(count)))
-        for row, count in enumerate(np.minimum(own, other))
-        if count
-    ]
-    return _coverage(samples, rounds, y if pair == "A/A" else x, y, batches=True)
-
-
-def _coverage(
-    samples: list[tuple[Floats, Floats]], rounds: int, policy: Floats, baseline: Floats, *, batches: bool = False
-) -> Coverage:
-    if not samples:
-        return Coverage(0.0, math.nan, math.nan, math.nan, 0.0)
-    truth = float(policy.mean() - baseline.mean())
-    student = np.array([t_interval(x - y) for x, y in samples])
-    absolute = np.array([widened_interval(x, y, batches=batches) for x, y in samples])
-    relative = np.array([widened_relative_interval(x, y, batches=batches) for x, y in samples])
-
-    def covered(bounds: Floats, value: float) -> float:
-        shown = bounds[~np.isnan(bounds[:, 0])]
-        return float(((shown[:, 0] <= value) & (value <= shown[:, 1])).mean()) if len(shown) else math.nan
-
-    return Coverage(
-        len(samples) / rounds,
-        covered(student, truth),
-        covered(absolute, truth),
-        covered(relative, 100 * truth / float(baseline.mean())),
-        (1 - covered(absolute, 0.0)) * len(samples) / rounds,
-    )
+    return Coverage(covered(student, mean), covered(ranks, typical), 1 - covered(ranks, 0.0))
 
 
 @dataclass(frozen=True)
@@ -219,22 +186,17 @@ def stopping_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
     return lines
 
 
-REPLICATES = (("draws", 8), ("draws", 16), ("windows", 8))
+DRAWS = (8, 16)
 
 
 def wait_table(rounds: int = ROUNDS, seed: int = SEED) -> list[str]:
-    """Format the coverage of the difference in mean wait on simulated queues, as markdown."""
-    lines = [_row("queue", "replicates", "with a CI", *PAIRS, "A/A significant"), f"|---|---|{'---:|' * 5}"]
+    """Format the coverage of the change in mean wait on simulated queues, as markdown."""
+    lines = [_row("queue", "draws", *PAIRS, "A/A significant"), f"|---|{'---:|' * 5}"]
     for queue in QUEUES:
-        for kind, n in REPLICATES:
-            measure = draw_coverage if kind == "draws" else window_coverage
-            found = {pair: measure(queue, pair, n, rounds=rounds, seed=seed) for pair in PAIRS}
-            cells = (
-                "-" if math.isnan(one.student) else " / ".join(f"{100 * share:.0f}" for share in one[1:4])
-                for one in found.values()
-            )
-            shown, false = found["SJF"].with_interval, found["A/A"].significant
-            lines.append(_row(queue, f"{n} {kind}", f"{shown:.0%}", *cells, f"{false:.1%}"))
+        for n in DRAWS:
+            found = {pair: draw_coverage(queue, pair, n, rounds=rounds, seed=seed) for pair in PAIRS}
+            cells = (f"{100 * one.typical:.0f} / {100 * one.student:.0f}" for one in found.values())
+            lines.append(_row(queue, n, *cells, f"{found['A/A'].significant:.1%}"))
     return lines
 
 
@@ -264,8 +226,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
         f"on, for the width that {STOP_AT} values would give if their spread were known.\n\n"
     )
     sys.stdout.write("\n".join(stopping_table(options.rounds, options.seed)) + "\n")
-    sys.stdout.write("\nCoverage (%) of the difference in mean wait: Student's t / absolute / relative interval.\n\n")
-    sys.stdout.write("\n".join(wait_table(-(-options.rounds // 2), options.seed)) + "\n")
+    sys.stdout.write("\nCoverage (%) for mean wait: the typical change / Student's t of the mean difference.\n\n")
+    sys.stdout.write("\n".join(wait_table(options.rounds, options.seed)) + "\n")
 
 
 def _positive(text: str) -> int:

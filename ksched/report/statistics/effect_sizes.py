@@ -132,8 +132,3 @@ def relative_difference(
     root = math.sqrt(max(0.0, b * b - a * c))
     bounds = sorted(math.copysign(100.0, base) * (b + sign * root) / a for sign in (-1, 1))
     return mean * percent, float(bounds[0]), float(bounds[1])
-
-
-def relative_is_usable(relative: tuple[float, float], absolute: tuple[float, float]) -> bool:
-    """Test whether a relative interval is bounded and agrees with the absolute one on whether zero is included."""
-    return not math.isnan(relative[0]) and (relative[0] * relative[1] > 0) == (absolute[0] * absolute[1] > 0)

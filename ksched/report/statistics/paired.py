@@ -11,6 +11,7 @@ Smyth, "Permutation p-values should never be zero", Stat. Appl. Genet. Mol. Biol
 from __future__ import annotations
 
 import math
+import warnings
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from functools import cache, partial
@@ -21,7 +22,7 @@ import numpy.typing as npt
 
 from ksched.common.randomness import resampling_generator
 from ksched.report.statistics.effect_sizes import hedges_g, rank_biserial
-from ksched.report.statistics.intervals import CONFIDENCE, RESAMPLES, WIDENED, Method, mean_interval, widened_interval
+from ksched.report.statistics.intervals import CONFIDENCE, RESAMPLES, Method, mean_interval
 from ksched.report.statistics.samples import Floats, differences, midranks, pairs, sample, standard_error
 
 NO_PAIRS = "no pairs"
@@ -94,7 +95,7 @@ def paired_difference(
         key: The name of the comparison. It alone seeds the resampling.
         confidence: The confidence level.
         resamples: The number of bootstrap resamples.
-        interval: A method of :func:`mean_interval`, or "widened", which reports use for draws and windows.
+        interval: A method of :func:`mean_interval`.
 
     Returns:
         The mean difference with its interval, effect sizes and p-values.
@@ -125,9 +126,9 @@ def paired_difference(
         note = TIED if mean == 0.0 else CONSTANT
         return known(rank_biserial=rank_biserial(d), p=p, p_wilcoxon=p, p_permutation=p, method="signs only", note=note)
     if interval == "widened":
-        (low, high), method = widened_interval(x, y, confidence=confidence), WIDENED
-    else:
-        low, high, method = mean_interval(d, key=key, confidence=confidence, resamples=resamples, method=interval)
+        warnings.warn('the interval "widened" is now "studentised"', DeprecationWarning, stacklevel=2)
+        interval = "studentised"
+    low, high, method = mean_interval(d, key=key, confidence=confidence, resamples=resamples, method=interval)
     return known(
         low=low,
         high=high,

@@ -14,6 +14,7 @@ from ksched.errors import InputError
 from ksched.traces.edit.jobs import chosen, joined, sampled
 from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
+from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, workload_rows
@@ -47,7 +48,7 @@ class TraceEdits(Options):
     ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
     multiplier. ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
-    single kinds. ``mark_jobs``: labels, selectors and tolerations.
+    single kinds. ``mark_jobs``: labels, selectors and tolerations. ``draw``: a workload resampled from the result.
     """
 
     model_config = ConfigDict(populate_by_name=True)
@@ -85,6 +86,10 @@ class TraceEdits(Options):
     mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
         (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"
     )
+    draw: int | None = Field(
+        None, ge=1, description="replace the jobs by this draw from them, as `replicates: {draws: N}` does"
+    )
+    resample: Unit = Field("days", description="what a draw resamples: blocks of whole days, or users")
 
     def located(self, folder: Path) -> TraceEdits:
         """Return a copy with the paths of files and traces in ``folder`` made absolute."""
@@ -151,6 +156,8 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"count of {kind} nodes {count}", resized, kind, count)
     for number, job_mark in enumerate(edits.mark_jobs):
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
+    if edits.draw is not None:
+        apply(f"draw {edits.draw} of its {edits.resample}", resampled, edits.resample, edits.draw)
     if not applied:
         return trace
     # The recording of a cluster goes on after its last pod event.

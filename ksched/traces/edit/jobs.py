@@ -115,7 +115,7 @@ def sampled(tables: Tables, share: str, by: str, seed: int) -> Change:
         users = workloads.column("user").combine_chunks().cast(pa.utf8())
         group: Array = np.asarray(users.dictionary_encode("encode").indices)
     else:
-        group = _together(workloads)
+        group = together(workloads)
     groups = int(group.max()) + 1
     return _kept(tables, (random_ranks(groups, seed) < max(round(groups * wanted), 1))[group])
 
@@ -137,7 +137,7 @@ def parse_share(text: str) -> float:
     return share
 
 
-def _together(workloads: pa.Table) -> Array:
+def together(workloads: pa.Table) -> Array:
     """Label the workloads so that those with a common parent or a dependency are equal."""
     from scipy.sparse import coo_array  # here, because every run imports this module and few draw a sample
     from scipy.sparse.csgraph import connected_components

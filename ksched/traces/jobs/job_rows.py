@@ -19,10 +19,9 @@ from ksched.traces.jobs import consistency
 from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
 from ksched.traces.jobs.usual_columns import STATES, UNITS, YES, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows, matches
-from ksched.traces.schema import EndState, Quality
+from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
-UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 NO_START = "run time counted from submission, waits included: no start"
 _NODE_MILLICORES = 8000
 """A multi-node job may ask for one core and all the memory of each node, which has at least this much CPU."""

@@ -21,7 +21,7 @@ from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
 from ksched.objects.manifests import parse
 from ksched.traces.build import table_of
 from ksched.traces.jobs import from_jobs
-from ksched.traces.jobs.job_rows import NO_START, UNKNOWN_RUN
+from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
@@ -44,6 +44,7 @@ from ksched.traces.schema import (
     OBJECTS,
     POD_FIELD_WARNING,
     TEMPLATES,
+    UNKNOWN_RUN,
     WorkloadKind,
 )
 from ksched.traces.trace import Trace, column, valid, with_column

@@ -26,7 +26,8 @@ means and their differences to the baseline, and is empty where no run has the m
 ``comparison.runs[workload]`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
 tables, or None. The name of a figure is unique in the page and names its files.
 
-Sections start collapsed. The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
+Sections start collapsed, unless they set ``is_open``.
+The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
 definitions to the metrics' docstrings, which the page shows when a reader points at a name.
 """
 
@@ -36,10 +37,13 @@ from collections.abc import Iterator
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.sections import costs, fairness, times
+from ksched.report.page.sections import costs, explanation, fairness, times
 from ksched.report.page.tables import Section
 
 SECTIONS = (
+    explanation.cause_section,
+    times.jct_section,
+    explanation.bounds_section,
     times.recorded_section,
     fairness.classes_section,
     times.times_section,

@@ -10,37 +10,63 @@ import numpy as np
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import chart, number, policy_lines
+from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.results import RunTables
-from ksched.report.metrics.outcomes import job_seconds, pending_seconds
-from ksched.report.page.numbers import shared_scale
+from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pending_seconds
+from ksched.report.page.numbers import capitalised, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section
 from ksched.report.views.series import points
 
 
 def times_section(comparison: Comparison, workload: str) -> Section:
-    """Compare the distributions of waiting and completion times in timed replays."""
+    """Compare the distributions of waits, and the tails of wait and JCT, in timed replays."""
     drawn = []
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
         caption = "The curve ends below 100% if some pods never started. Band: range over replicates."
         spec = _curves(comparison, waits, "Wait (s)", "Pods (%)", lowest)
         drawn.append(Figure("pending", "CDF of wait per pod", caption, spec))
-    if len(done := _distribution(comparison, workload, _jcts)):
-        caption = "The curve ends below 100% if some jobs did not complete, as services never do."
-        drawn.append(Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0)))
-    return Section("Distributions of wait and JCT", figures=drawn)
+    for name, title, times in (("wait_tail", "job wait", _job_waits), ("completion_tail", "JCT", _completed)):
+        if len(tail := _distribution(comparison, workload, times)):
+            caption = "The share of jobs that take longer, on a logarithmic scale."
+            drawn.append(
+                Figure(name, f"Tail of {title}", caption, _tail(comparison, tail, f"{capitalised(title)} (s)"))
+            )
+    return Section("Distribution of waits, and tails", figures=drawn)
 
 
-def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
-    """Draw the mean over seeds as a line and their range as a band."""
+def jct_section(comparison: Comparison, workload: str) -> Section | None:
+    """Compare the distributions of JCT in timed replays."""
+    if not len(done := _distribution(comparison, workload, _jcts)):
+        return None
+    caption = "The curve ends below 100% if some jobs did not complete, as services never do."
+    figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
+    return Section("Distribution of JCT", figures=[figure], is_open=True)
+
+
+def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str, Any]:
+    """Draw the mean share of the jobs beyond each time, down to the last job."""
+    frame = frame[["policy", "seconds"]].assign(share=100 - frame["share"]).query("share > 1e-9")
+    y = number("share", "Jobs that take longer (%)", scale={"type": "log"}, axis={"format": "~r", "tickCount": 5})
+    styles, details = policy_styles(comparison, frame), tooltip("policy", seconds=across, share="%")
+    line = mark("line", {"strokeWidth": 1.6}, x=_time_axis(frame, across), y=y, tooltip=details, **styles)
+    return chart(frame, [line], 230)
+
+
+def _time_axis(frame: pd.DataFrame, title: str) -> dict[str, Any]:
     first, last = (math.log10(frame["seconds"].agg(end)) for end in ("min", "max"))
     decades = [10.0**power for power in range(math.floor(first), math.ceil(last) + 1)]
     ticks = decades if last - first > 2.5 else [step * decade for decade in decades for step in (1, 2, 5)]
     axis = {"grid": False, "format": ",~r", "values": ticks, "labelFlush": False}
-    x = number("seconds", across, scale={"type": "log", "nice": False}, axis=axis)
+    return number("seconds", title, scale={"type": "log", "nice": False}, axis=axis)
+
+
+def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
+    """Draw the mean over seeds as a line and their range as a band."""
+    x = _time_axis(frame, across)
     return chart(frame, policy_lines(comparison, frame, x, number("share", up, scale={"domain": [lowest, 100]})), 230)
 
 
@@ -54,6 +80,14 @@ def _waits(run: RunTables) -> tuple[Floats, int]:
 
 def _jcts(run: RunTables) -> tuple[Floats, int]:
     return np.sort(job_seconds(run)), len(run.job_records)
+
+
+def _job_waits(run: RunTables) -> tuple[Floats, int]:
+    return np.sort(job_wait_seconds(run)), len(job_wait_seconds(run))
+
+
+def _completed(run: RunTables) -> tuple[Floats, int]:
+    return np.sort(job_seconds(run)), len(job_seconds(run))
 
 
 def _distribution(
@@ -103,7 +137,7 @@ def recorded_section(comparison: Comparison, workload: str) -> Section | None:
         {"policy": policy, **values}
         for policy, runs in comparison.runs[workload].items()
         for run in runs
-        if (values := _compare(comparison.tables(run)))
+        if (values := beside_recorded(comparison.tables(run)))
     ]
     if not rows:
         return None
@@ -118,22 +152,3 @@ def recorded_section(comparison: Comparison, workload: str) -> Section | None:
         lines.append((str(row["policy"]), cells))
     table = Matrix("", ["jobs", *_RECORDED_TITLES.values()], lines, "policy", _RECORDED_NOTE)
     return Section("Simulated and recorded schedule", tables=[table], data={"recorded": means})
-
-
-def _compare(run: RunTables) -> dict[str, float]:
-    """Summarize the jobs that started in both schedules; JCT covers those that completed in both."""
-    recorded = run.optional("recorded")
-    if recorded is None:
-        return {}
-    known = run.job_records.merge(recorded.add_prefix("recorded_"), left_on="job", right_on="recorded_job")
-    jobs = known[known["t_start_us"].notna()].filter(regex="(wait|jct)_s$").astype("float64")
-    values = {"jobs": float(len(jobs)), "recorded_jobs": float(len(known))}
-    for prefix in ("", "recorded_"):
-        wait = jobs[f"{prefix}wait_s"]
-        values |= {
-            f"{prefix}wait_mean_s": wait.mean(),
-            f"{prefix}wait_median_s": wait.median(),
-            f"{prefix}wait_p95_s": float(wait.quantile(0.95)),
-            f"{prefix}jct_mean_s": jobs.dropna()[f"{prefix}jct_s"].mean(),
-        }
-    return values | {"wait_error_s": (jobs["wait_s"] - jobs["recorded_wait_s"]).abs().mean()}

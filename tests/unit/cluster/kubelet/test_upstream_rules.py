@@ -174,7 +174,7 @@ def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
     trace = kubectl._read(tmp_path / "cluster.json", "cluster")
     write_trace(trace, tmp_path / "trace")
     warnings = run_one(tmp_path, {"mode": "snapshot"}).warnings
-    for field in ("activeDeadlineSeconds", "pod-level limits", "sizeLimit"):
+    for field in ("activeDeadlineSeconds", "sizeLimit"):
         assert any(field in note for note in trace.manifest.notes)
         assert any(field in warning for warning in warnings)
 

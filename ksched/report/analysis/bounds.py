@@ -1,0 +1,73 @@
+"""Lower bounds on mean JCT, makespan and nodes used, which no policy can beat with the same work."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+
+from ksched.accounting import states
+from ksched.report.data.job_classes import Floats, seconds
+from ksched.report.data.occupancy import REQUEST
+from ksched.report.data.results import RunTables, last_attempts
+
+MEANINGS = {
+    "job_completion_mean": "the mean run time",
+    "makespan": "the latest end without waiting, or the time that the work needs on all nodes",
+    "nodes_used": "the largest nodes that hold the work",
+}
+"""The metrics that have a bound, and what it is."""
+
+
+def lower_bounds(run: RunTables) -> dict[str, float]:
+    """Compute the bounds that hold for a run, by metric. There are none if run times can be shorter than nominal."""
+    run = run.measured
+    replicas, capacities = run.replicas, _capacities(run)
+    if not run.run.pending_time_meaningful:
+        placed = last_attempts(run, run.held_node & run.pods["t_end_us"].isna().to_numpy(), False)
+        return {"nodes_used": _fewest_nodes(capacities, {name: replicas[name][placed].sum() for name in capacities})}
+    if _has_variable_run_times(run):
+        return {}
+    completed = replicas[(replicas["state"] == states.COMPLETED) & replicas["nominal_s"].notna()]
+    if not len(completed):
+        return {}
+    completed = completed.sort_values("t_submit_us", kind="stable")
+    submitted, needed = seconds(completed["t_submit_us"]), completed["nominal_s"].to_numpy(dtype="float64")
+    work = {name: completed[name].to_numpy(dtype="float64") * needed for name in capacities}
+    first = float(seconds(replicas["t_submit_us"]).min())
+    # The work that arrives from some moment on cannot end before all nodes together could have done it.
+    ends = [submitted + needed]
+    ends += [submitted + np.cumsum(work[name][::-1])[::-1] / sizes.sum() for name, sizes in capacities.items()]
+    span = float(seconds(completed["t_end_us"]).max() - submitted[0])
+    found = {
+        "makespan": float(np.max(ends)) - first,
+        "nodes_used": _fewest_nodes(capacities, {name: work[name].sum() / (span or math.inf) for name in work}),
+    }
+    jobs = run.job_records
+    if len(run_times := jobs["nominal_s"][jobs["jct_s"].notna()].fillna(0)):
+        found["job_completion_mean"] = float(run_times.mean())
+    return found
+
+
+def _has_variable_run_times(run: RunTables) -> bool:
+    events = run.optional("job_events")
+    is_resized = events is not None and bool((events["size"].groupby(events["job"]).nunique() > 1).any())
+    on_node = run.job_records["jct_s"] - run.job_records["nominal_s"]
+    return run.optional("run_times") is not None or is_resized or bool((on_node < -1e-3).any())
+
+
+def _capacities(run: RunTables) -> dict[str, Floats]:
+    """Return the capacities of all nodes that ever exist, the largest first, by the column of the requests."""
+    nodes = run.nodes
+    sizes = {"cpu": nodes["cpu_milli"], "memory": nodes["memory_b"], "gpu": nodes["gpu_count"] * 1000}
+    arrays = {REQUEST[name]: np.sort(one.to_numpy(dtype="float64", na_value=0))[::-1] for name, one in sizes.items()}
+    return {name: one for name, one in arrays.items() if one.any()}
+
+
+def _fewest_nodes(capacities: dict[str, Floats], demands: dict[str, float]) -> float:
+    counts = (
+        np.searchsorted(np.cumsum(capacities[name]), demand * (1 - 1e-9)) + 1
+        for name, demand in demands.items()
+        if demand
+    )
+    return float(max(counts, default=0))

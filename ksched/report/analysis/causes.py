@@ -1,0 +1,98 @@
+"""Split a difference of mean times exactly into the parts of groups of jobs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from typing import Any
+
+import numpy as np
+import pandas as pd
+
+from ksched.report.data.job_classes import Floats, positions
+from ksched.report.data.results import RunTables
+
+SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
+"""The metrics that are split, with their columns in the table of jobs."""
+COLUMNS = ["metric", "by", "group", "job_share", "part_s", "difference_s"]
+_MINUTE, _HOUR, _DAY = 60, 3600, 86_400
+_RUN_TIMES = {
+    _MINUTE: "up to a minute",
+    10 * _MINUTE: "1 to 10 minutes",
+    _HOUR: "10 to 60 minutes",
+    6 * _HOUR: "1 to 6 hours",
+    _DAY: "6 to 24 hours",
+    math.inf: "over a day",
+}
+_PERIODS = {"second": (1, (1, 10, 30)), "minute": (_MINUTE, (1, 5, 10, 30)), "hour": (_HOUR, (1, 3, 6))}
+_PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
+_MOST_PERIODS = 16
+_MOST_USERS = 12
+
+
+def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFrame:
+    """Split the differences between a policy's runs and the baseline's by job size, run time, user and period.
+
+    Returns:
+        A row per metric, grouping (``by``) and group. ``part_s`` sums to the difference over the groups of one
+        grouping, and ``job_share`` to 1. ``difference_s`` is the mean difference of the group's own jobs.
+    """
+    found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in SPLIT}
+    for own, baseline in pairs:
+        jobs, others = own.measured.jobs, baseline.measured.jobs
+        rows = positions(jobs["job"], others["job"])
+        for metric, column in SPLIT.items():
+            change = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
+            if (common := ~np.isnan(change)).any():
+                kept = jobs.loc[common, ["gpus", "cores", "nominal_s", "user", "submitted"]]
+                found[metric].append(kept.assign(job_share=1 / len(kept), part_s=change[common] / len(kept)))
+    parts = []
+    for metric, replicates in found.items():
+        if replicates:
+            jobs = pd.concat(replicates, ignore_index=True)
+            for by, groups in _groupings(jobs).items():
+                sums = jobs[["job_share", "part_s"]].groupby(groups, observed=True).sum() / len(replicates)
+                sums = sums.assign(metric=metric, by=by, group=list(map(str, sums.index)))
+                parts.append(sums.assign(difference_s=sums["part_s"] / sums["job_share"])[COLUMNS])
+    return pd.concat(parts, ignore_index=True) if parts else pd.DataFrame(columns=COLUMNS)
+
+
+def _times(jobs: pd.DataFrame, column: str) -> Floats:
+    return np.asarray(jobs[column].where(jobs["t_start_us"].notna()).to_numpy(dtype="float64", na_value=np.nan))
+
+
+def _groupings(jobs: pd.DataFrame) -> dict[str, Any]:
+    run_s = jobs["nominal_s"].to_numpy(dtype="float64", na_value=np.nan)
+    names = [*(f"jobs that run {text}" for text in _RUN_TIMES.values()), "services"]
+    found = {
+        "size": _sizes(jobs),
+        "run time": pd.Categorical.from_codes(np.searchsorted(list(_RUN_TIMES), run_s).tolist(), pd.Index(names)),
+        "period": _periods(jobs["submitted"].fillna(0).to_numpy()),
+    }
+    if jobs["user"].nunique() > 1:
+        weight = jobs["part_s"].groupby(jobs["user"]).sum().abs().sort_values(ascending=False, kind="stable")
+        named = {user: f"jobs of user {user}" for user in weight.index[:_MOST_USERS]}
+        labels = jobs["user"].map(named).fillna("jobs of other users")
+        found["user"] = pd.Categorical(labels, [*named.values(), "jobs of other users"])
+    return found
+
+
+def _sizes(jobs: pd.DataFrame) -> pd.Categorical[Any]:
+    """Group by powers of two: of GPUs if any job has some, otherwise of cores."""
+    unit, sizes = ("GPU", jobs["gpus"].to_numpy()) if jobs["gpus"].any() else ("core", jobs["cores"].to_numpy())
+    powers = np.where(sizes < 1, np.sign(sizes) - 2, np.ceil(np.log2(np.maximum(sizes, 1))))
+    codes, names = np.unique(powers, return_inverse=True)[1], []
+    for code in range(int(codes.max()) + 1):
+        least, most = (f"{end(sizes[codes == code]):.6g}" for end in (np.min, np.max))
+        amount = most if least == most else f"{least} to {most}"
+        names.append(f"jobs without {unit}s" if amount == "0" else f"jobs of {amount} {unit}{'s' * (amount != '1')}")
+    return pd.Categorical.from_codes(codes.tolist(), pd.Index(names))
+
+
+def _periods(submitted: Floats) -> pd.Categorical[Any]:
+    steps = [(name, unit, count) for name, (unit, counts) in _PERIODS.items() for count in counts]
+    name, unit, count = next((one for one in steps if submitted.max() < _MOST_PERIODS * one[1] * one[2]), steps[-1])
+    numbers, codes = np.unique(submitted // (unit * count), return_inverse=True)
+    firsts = [int(number) * count + 1 for number in numbers]
+    spans = [f"{name} {first}" if count == 1 else f"{name}s {first} to {first + count - 1}" for first in firsts]
+    return pd.Categorical.from_codes(codes.tolist(), pd.Index([f"jobs submitted in {span}" for span in spans]))

@@ -1,0 +1,136 @@
+"""Check a difference against all jobs of the replay, so that no policy gains at the cost of jobs that are not measured.
+
+A metric can leave out the jobs of a warm-up or between windows. A mean time also leaves out the jobs that a horizon
+cut off, and mean JCT the services. Reports, ``ksched tune``, ``ksched capacity``, the objective and the rewards all use
+this check.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from statistics import fmean
+from typing import NamedTuple
+
+import numpy as np
+
+from ksched.accounting import states
+from ksched.report.data.job_classes import Floats, seconds
+from ksched.report.data.results import RunTables
+from ksched.report.data.windows import whole_replay
+from ksched.report.metrics.registry import Metric
+
+CONFIRMED_SHARE = 0.5
+"""The share of a difference of means that has to remain once all jobs count."""
+_MEAN_TIMES = ("job_wait_mean", "job_completion_mean", "pending_mean", "completion_mean")
+
+
+class Overall(NamedTuple):
+    """A metric's value over all jobs of a replay.
+
+    Attributes:
+        value: For a mean time, a job without one adds the time that it is known to need.
+        share: The share of the jobs that the metric covers, if it is a mean over jobs; otherwise NaN.
+        has_interval: Whether a warm-up or windows leave jobs out.
+    """
+
+    value: float
+    share: float
+    has_interval: bool
+
+
+BySeed = Mapping[str, tuple[float, Overall | None]]
+"""Each replicate's measured value, and that over all jobs if the metric leaves some out."""
+
+
+def is_job_time(metric: Metric) -> bool:
+    """Return whether a metric is a time or slowdown of jobs."""
+    return metric.better == "lower" and metric.unit in ("s", "x") and metric.name != "makespan"
+
+
+def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, str], Overall]:
+    """Compute, by metric and part, those values over all jobs that can differ from the measured ones."""
+    if not run.run.pending_time_meaningful:
+        return {}
+    measured, everything = run.measured, run.replay
+    has_interval = len(measured.job_records) < len(everything.job_records)
+    whole = everything.of_window(whole_replay(run.run)) if has_interval else everything
+    found = {}
+    for metric in metrics:
+        if metric.name in _MEAN_TIMES:
+            covered, times = _times(metric, measured)[0], _times(metric, whole)[1]
+            if 0 < covered < len(times):
+                found[metric.name, ""] = Overall(float(times.mean()), covered / len(times), has_interval)
+        elif has_interval:
+            is_mean = is_job_time(metric) and metric.name.endswith("_mean")
+            share = len(measured.job_records) / len(whole.job_records) if is_mean else math.nan
+            values = metric(whole).items()
+            found |= {(metric.name, part): Overall(one, share, True) for part, one in values if not math.isnan(one)}
+    return found
+
+
+def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
+    """Count the jobs or replicas that a mean time covers, and return a time for each of them and of the others."""
+    rows = run.job_records if metric.whole_jobs else run.replicas
+    submitted, started = seconds(rows["t_submit_us"]), rows["t_start_us"].notna().to_numpy()
+    waited, needed = (rows[name].to_numpy(dtype="float64", na_value=np.nan) for name in ("wait_s", "nominal_s"))
+    age = np.fmin(seconds(rows["t_end_us"]), run.run.t_end_us / 1e6) - submitted
+    # Without a horizon, a job that never started fits nowhere, and waits for as long as the run happens to last.
+    has_horizon = (run.run.config.get("replay") or {}).get("horizon") is not None
+    waited = np.nan_to_num(np.where(started, waited, age if has_horizon else 0.0))
+    if "completion" not in metric.name:
+        return int(started.sum()), waited
+    completed = (rows["state"] == states.COMPLETED).to_numpy()
+    is_cut_off = (rows["state"] == states.STILL_RUNNING).to_numpy() & ~np.isnan(needed)
+    least = np.fmax(waited + np.nan_to_num(needed), np.where(is_cut_off, age, 0.0))
+    return int(completed.sum()), np.where(completed, age, least)
+
+
+class Check(NamedTuple):
+    """A policy's and the baseline's value over all jobs, and their difference on the scale of the measured jobs."""
+
+    value: float
+    baseline: float
+    difference: float
+    is_mean: bool
+    has_interval: bool
+
+    def contradicts(self, measured: float) -> bool:
+        """Return whether all jobs together undo a measured difference: reverse it or, for a mean, halve it."""
+        if not self.has_interval and not measured:
+            return False
+        if np.sign(self.difference) != np.sign(measured):
+            return True
+        return self.is_mean and abs(self.difference) < CONFIRMED_SHARE * abs(measured)
+
+
+def charge(metric: Metric, values: BySeed, baseline: BySeed) -> float:
+    """Return what a search has to add to a policy's mean, so that it counts no gain that other jobs paid for.
+
+    In a mean, the jobs of a warm-up or between windows are charged in full. Otherwise a gain counts unless all jobs
+    contradict it.
+    """
+    if (found := check(values, baseline)) is None:
+        return 0.0
+    measured = fmean(values[seed][0] - baseline[seed][0] for seed in values if seed in baseline)
+    sign = -1 if metric.better == "higher" else 1
+    counts = (found.is_mean and found.has_interval) or (sign * measured < 0 and found.contradicts(measured))
+    excess = sign * (found.difference - measured)
+    return sign * excess if counts and excess > 1e-9 * abs(found.baseline) else 0.0
+
+
+def check(values: BySeed, baseline: BySeed) -> Check | None:
+    """Average over the common replicates; None if the metric covers all jobs of each."""
+    sides = [(values[seed], baseline[seed]) for seed in values if seed in baseline]
+    if not (known := [overall for pair in sides for _, overall in pair if overall is not None]):
+        return None
+    rows = []
+    for pair in sides:
+        own, other = (Overall(value, 1.0, False) if overall is None else overall for value, overall in pair)
+        difference = 0.0 if math.isclose(own.value, other.value, rel_tol=1e-12) else own.value - other.value
+        if not math.isnan(difference):
+            rows.append((own.value, other.value, difference / (1.0 if math.isnan(other.share) else other.share)))
+    if not rows:
+        return None
+    value, base, difference = map(fmean, zip(*rows, strict=True))
+    return Check(value, base, difference, not math.isnan(known[0].share), any(one.has_interval for one in known))

@@ -1,0 +1,158 @@
+"""The sections that explain a verdict: where the difference comes from, and how much is possible."""
+
+from __future__ import annotations
+
+import math
+from statistics import fmean
+
+import pandas as pd
+
+from ksched.report.analysis.bounds import MEANINGS, lower_bounds
+from ksched.report.analysis.causes import SPLIT
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.recorded import model_match
+from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
+from ksched.report.charts.spec import category, chart, mark, number, tooltip
+from ksched.report.page.headlines import Column, column_name, column_scale, separating_column
+from ksched.report.page.leaders import leaders
+from ksched.report.page.numbers import NOTHING, capitalised, scale
+from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.terms import display_name, name_of
+
+MOST_SPLIT = 12
+"""With more policies, only the difference of the one in the finding is split."""
+_LEAST_LOSS = 0.005
+"""The share of a difference from which a group that goes the other way is named."""
+
+
+def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
+    """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
+    column = separating_column(comparison)
+    is_about_jct = "completion" in column.metric
+    for metric in sorted(SPLIT, key=lambda name: ("completion" in name) != is_about_jct):
+        rows = [row for policy in comparison.policies[1:] if (row := comparison.row(policy, workload, metric))]
+        if rows := [row for row in rows if row["diff"]]:
+            ahead = leaders(comparison, workload, column)
+            first = min(rows, key=lambda row: (not ahead or row["policy"] != ahead.best, row["diff"]))
+            return str(first["policy"]), metric
+    return None
+
+
+def cause(comparison: Comparison, workload: str) -> str:
+    """Name the group whose share of the difference most exceeds its share of the jobs, and who fares otherwise."""
+    if (chosen := explained(comparison, workload)) is None:
+        return ""
+    policy, metric = chosen
+    parts = comparison.causes(policy, workload).query("metric == @metric")
+    if not (total := float(parts.loc[parts["by"] == "size", "part_s"].sum())):
+        return ""
+    parts = parts.assign(share=parts["part_s"] / total)
+    most = parts.iloc[int((parts["share"] - parts["job_share"]).to_numpy().argmax())]
+    subject = f"{'gain' if total < 0 else 'loss'} of {policy} in {name_of(metric, '', '')}"
+    if most["job_share"] > 1 - 1e-9:
+        return f"The {subject} is spread evenly over the jobs."
+    text = f"{capitalised(most['group'])}, {_percent(most['job_share'])} of all, make {_percent(most['share'])} of the"
+    kinds = parts[parts["by"] != "period"]
+    least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
+    if least["share"] > -_LEAST_LOSS:
+        return f"{text} {subject}. No size, run time or user {'loses' if total < 0 else 'gains'}."
+    amount = scale("s", least["difference_s"]).value(abs(least["difference_s"]))
+    other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
+    return f"{text} {subject}. {other} each on average."
+
+
+def _percent(share: float) -> str:
+    return f"{share:,.0%}" if share >= 0.0095 else f"{100 * share:.1g}%"
+
+
+def cause_section(comparison: Comparison, workload: str) -> Section | None:
+    """Draw the parts of the main difference, and tabulate those of every policy."""
+    if (chosen := explained(comparison, workload)) is None:
+        return None
+    policy, metric = chosen
+    policies = comparison.policies[1:] if len(comparison.policies) <= MOST_SPLIT else (policy,)
+    data = pd.concat([comparison.causes(one, workload).assign(policy=one) for one in policies], ignore_index=True)
+    parts = comparison.causes(policy, workload).query("metric == @metric")
+    if not len(parts):
+        return None
+    shown = scale("s", float(parts["part_s"].abs().max()))
+    frame = pd.DataFrame(
+        {
+            "panel": [f"By {by}" for by in parts["by"]],
+            "group": [_short(group) for group in parts["group"]],
+            "part": parts["part_s"] / shown.factor,
+            "jobs": 100 * parts["job_share"],
+        }
+    )
+    unit = shown.suffix.strip()
+    x, details = number("part", unit, axis={"tickCount": 4}), tooltip("group", part=unit, jobs="% of the jobs")
+    colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
+    bars = mark("bar", x=x, y=category("group", (), sort=None), color=colour, tooltip=details)
+    spec = chart(frame, [bars], 150, panels="panel", independent="y") | {"columns": 2}
+    title = f"Parts of the difference in {name_of(metric, '', '')}: {policy} against {comparison.baseline}"
+    figure = Figure("causes", title, "The bars of each panel add up to the difference of the means.", spec)
+    columns = ["policy", *(name for name in data.columns if name != "policy")]
+    sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
+    return Section("Where the difference comes from", sentences, (), [figure], {"causes": data[columns]}, is_open=True)
+
+
+def _short(group: str) -> str:
+    for opening in ("jobs submitted in ", "jobs that run ", "jobs of user ", "jobs of ", "jobs "):
+        group = group.removeprefix(opening)
+    return group
+
+
+def bounds_of(comparison: Comparison, workload: str) -> dict[str, float]:
+    """Return the bounds that hold for every policy, as means over the runs like the metrics themselves."""
+    found: dict[str, list[float]] = {name: [] for name in MEANINGS}
+    for policy, runs in comparison.runs[workload].items():
+        if (policy, workload) in comparison.refusals:
+            continue
+        own = comparison.per_replay.query("policy == @policy and workload == @workload").dropna(subset=["value"])
+        defined = set(zip(own["run_id"], own["metric"], strict=True))
+        bounds = {run.run_id: lower_bounds(comparison.tables(run)) for run in runs}
+        for name, means in found.items():
+            if values := [one.get(name, math.nan) for run, one in bounds.items() if (run, name) in defined]:
+                means.append(fmean(values))
+    return {name: min(means) for name, means in found.items() if means and not any(map(math.isnan, means))}
+
+
+def gap_closed(comparison: Comparison, policy: str, workload: str, metric: str, bound: float) -> float:
+    """Return the share of the baseline's distance to a bound that a policy closes; NaN without a distance."""
+    own, base = (comparison.mean(one, workload, metric) for one in (policy, comparison.baseline))
+    is_fair = not comparison.shortfalls(policy, workload)
+    return (base - own) / (base - bound) if is_fair and base - bound > 1e-9 * abs(base) else math.nan
+
+
+def bounds_section(comparison: Comparison, workload: str) -> Section | None:
+    """Tabulate each bound beside the policies' values."""
+    if not (bounds := bounds_of(comparison, workload)):
+        return None
+    columns = [Column(name, "", display_name(comparison.metrics[name])) for name in bounds]
+    scales = {one.metric: column_scale(comparison, [one], [workload]) for one in columns}
+    rows, records = [("lower bound", [Cell(scales[name].value(bound)) for name, bound in bounds.items()])], []
+    for policy in comparison.policies:
+        cells = []
+        for name, bound in bounds.items():
+            value, closed = (
+                comparison.mean(policy, workload, name),
+                gap_closed(comparison, policy, workload, name, bound),
+            )
+            records.append((policy, name, value, bound, closed))
+            share = NOTHING if math.isnan(closed) else f"closes {closed:,.0%}".replace("-", "\N{MINUS SIGN}")
+            cells.append(Cell(scales[name].value(value), "" if policy == comparison.baseline else share))
+        rows.append((policy, cells))
+    note = "; ".join(f"{column_name(comparison, one)}: {MEANINGS[one.metric]}" for one in columns)
+    table = Matrix("", [one.title for one in columns], rows, "policy", f"{capitalised(note)}.")
+    data = pd.DataFrame(records, columns=["policy", "metric", "value", "bound", "gap_closed"])
+    return Section("Lower bounds", tables=[table], data={"bounds": data})
+
+
+def explanation(comparison: Comparison) -> list[str]:
+    """Return the sentences that follow the finding: its cause, and how the model matches the recorded waits."""
+    found = [cause(comparison, comparison.workloads[0])] if len(comparison.workloads) == 1 else []
+    for workload in comparison.workloads[:3]:
+        runs = comparison.runs[workload].get(comparison.baseline, ())
+        if match := model_match([comparison.tables(run) for run in runs], comparison.baseline):
+            found.append(f"On {workload}, {match}." if len(comparison.workloads) > 1 else f"{capitalised(match)}.")
+    return list(filter(None, found))

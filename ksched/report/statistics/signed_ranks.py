@@ -1,0 +1,137 @@
+"""The typical change between two policies over independent replicates, with its interval and test.
+
+The estimate is that of Hodges and Lehmann: the median of the Walsh averages, which are the means of all pairs of
+changes. Its interval inverts Wilcoxon's signed-rank test, so it excludes zero exactly if the test rejects.
+
+Reference: Hollander, Wolfe and Chicken, "Nonparametric Statistical Methods" (2014), sections 3.1 to 3.3.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from functools import lru_cache
+
+import numpy as np
+import numpy.typing as npt
+
+from ksched.report.statistics.intervals import CONFIDENCE
+from ksched.report.statistics.samples import Floats, differences, pairs
+
+_MOST_EXACT = 1000
+"""With more replicates, the normal approximation is used, and Walsh averages are counted without being listed."""
+
+
+@dataclass(frozen=True)
+class TypicalChange:
+    """The change from the baseline in a typical replicate.
+
+    ``estimate``, ``low`` and ``high`` are in percent if ``is_relative``, and otherwise in the metric's unit. The bounds
+    and ``p`` are NaN with too few replicates for the level. ``smallest_p`` is the lowest p-value that is possible with
+    these ties. ``lower``, ``tied`` and ``higher`` count the replicates.
+    """
+
+    estimate: float = math.nan
+    low: float = math.nan
+    high: float = math.nan
+    is_relative: bool = False
+    p: float = math.nan
+    smallest_p: float = math.nan
+    lower: int = 0
+    tied: int = 0
+    higher: int = 0
+
+
+def typical_change(
+    values: npt.ArrayLike,
+    baseline: npt.ArrayLike,
+    *,
+    relative: bool = True,
+    offset: float = 0.0,
+    confidence: float = CONFIDENCE,
+) -> TypicalChange:
+    """Estimate the typical change from paired log ratios, or from differences. Pairs with a NaN are dropped.
+
+    A tie counts against whichever side leads, which keeps the test and the interval valid.
+
+    Args:
+        values: The policy's value in each replicate.
+        baseline: The baseline's.
+        relative: Whether to use ratios. Differences are used anyway unless all values are positive.
+        offset: What is added to each value before a ratio is taken.
+        confidence: The confidence level.
+    """
+    x, y = pairs(values, baseline)
+    changes, n = differences(x, y), len(x)
+    if not n:
+        return TypicalChange()
+    relative = relative and bool(min(x.min(), y.min()) + offset > 0)
+    if relative:
+        changes = np.where(changes == 0, 0.0, np.log((x + offset) / (y + offset)))
+    changes, total = np.sort(changes), n * (n + 1) // 2
+    lower, higher = int((changes < 0).sum()), int((changes > 0).sum())
+    tied, outside = n - lower - higher, _outside(n, confidence)
+    first, second, low, high = _walsh(changes, [(total - 1) // 2, total // 2, outside, total - 1 - outside])
+    against = min(_at_most(changes, 0.0), _at_most(-changes[::-1], 0.0))
+    p, smallest_p = (min(1.0, 2 * _null_cdf(n, count)) for count in (against, tied * (tied + 1) // 2))
+    if outside < 0:
+        low = high = p = math.nan
+    estimate, low, high = (100 * math.expm1(one) if relative else one for one in ((first + second) / 2, low, high))
+    return TypicalChange(estimate, low, high, relative, p, smallest_p, lower, tied, higher)
+
+
+def fewest_replicates(tests: int = 1, alpha: float = 1 - CONFIDENCE) -> int:
+    """Return the fewest replicates with which one of some Holm-corrected tests can reject."""
+    return math.floor(math.log2(2 * tests / alpha) + 1e-9) + 1
+
+
+def _at_most(changes: Floats, bound: float) -> int:
+    """Count the Walsh averages of sorted changes that do not exceed a bound."""
+    partners = np.searchsorted(changes, 2 * bound - changes, side="right")
+    return int(np.maximum(partners - np.arange(len(changes)), 0).sum())
+
+
+def _walsh(changes: Floats, ranks: list[int]) -> list[float]:
+    """Return the Walsh averages of sorted changes at these ranks, counted from 0."""
+    if len(changes) <= _MOST_EXACT:
+        first, second = np.triu_indices(len(changes))
+        averages = np.sort(changes[first] + changes[second]) / 2
+        return [float(averages[min(rank, len(averages) - 1)]) for rank in ranks]
+    found = []
+    for rank in ranks:
+        low, high = float(changes[0]) - 1, float(changes[-1])
+        middle = 0.0 if low < 0 < high else (low + high) / 2  # zero is the one average that has to be hit exactly
+        for _ in range(80):
+            low, high = (low, middle) if _at_most(changes, middle) > rank else (middle, high)
+            middle = (low + high) / 2
+        found.append(high)
+    return found
+
+
+def _outside(n: int, confidence: float) -> int:
+    """Return how many Walsh averages lie beyond each bound of the interval; -1 if no interval has this level."""
+    tail = (1 - confidence) / 2
+    if n <= _MOST_EXACT:
+        return int(np.searchsorted(_exact_cdf(n), tail)) - 1
+    from scipy import special
+
+    return math.floor(n * (n + 1) / 4 + float(special.ndtri(tail)) * _deviation(n) - 0.5)
+
+
+def _null_cdf(n: int, rank_sum: int) -> float:
+    if n <= _MOST_EXACT:
+        return float(_exact_cdf(n)[rank_sum])
+    return math.erfc((n * (n + 1) / 4 - rank_sum - 0.5) / _deviation(n) / math.sqrt(2)) / 2
+
+
+def _deviation(n: int) -> float:
+    return math.sqrt(n * (n + 1) * (2 * n + 1) / 24)
+
+
+@lru_cache(maxsize=64)
+def _exact_cdf(n: int) -> Floats:
+    """Return the distribution of the sum of the ranks 1 to n, each of which counts with probability one half."""
+    mass = np.ones(1)
+    for rank in range(1, n + 1):
+        mass = (np.pad(mass, (0, rank)) + np.pad(mass, (rank, 0))) / 2
+    return np.cumsum(mass)

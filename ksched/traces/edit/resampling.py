@@ -1,0 +1,147 @@
+"""Draw another workload from a recorded trace: its days in circular blocks, or its users.
+
+References: Politis and Romano, "A circular block-resampling procedure for stationary data" (1992). Zakay and Feitelson,
+"Workload resampling for performance evaluation of parallel job schedulers" (2014).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Literal
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ksched.errors import InputError
+from ksched.traces.edit.jobs import together
+from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
+from ksched.traces.schema import WorkloadKind
+from ksched.traces.trace import Array, column, valid, with_column, workload_rows
+
+Unit = Literal["days", "users"]
+_DAY = 86_400_000_000
+_BLOCKS = 4
+"""Blocks are a quarter of the trace long, so that a draw keeps its backlogs."""
+_STEPS = 48
+"""A trace of under four days is cut into so many steps instead of days."""
+_Part = tuple[Array, Array]
+"""The workloads of one block or user, and the time by which each is shifted."""
+
+
+def resampled(tables: Tables, by: Unit, draw: int) -> Change:
+    """Draw a workload of the same length. Jobs with a common parent or a dependency move together.
+
+    What is not an arrival stays as it is: permanent services, DaemonSets, jobs that run at the start, and the nodes.
+    """
+    workloads = tables["workloads"]
+    group = together(workloads)
+    arrival = np.full(int(group.max()) + 1, np.iinfo(np.int64).max)
+    np.minimum.at(arrival, group, column(workloads, "t_submit"))
+    stays = np.isin(group, group[_permanent(tables)])
+    rows = np.flatnonzero(~stays)
+    if len(np.unique(arrival[group[rows]])) < _BLOCKS:
+        raise InputError("the jobs arrive at too few distinct times to be resampled", hint="use seeds instead of draws")
+    offsets = arrival[group[rows]] - arrival[group[rows]].min()
+    random = np.random.Generator(np.random.PCG64([draw, 3]))
+    users = _users(workloads, group)[rows] if by == "users" else None
+    parts: list[_Part] = []
+    while not sum(len(part) for part, _ in parts):
+        drawn = _blocks(offsets, random) if users is None else _of_users(offsets, users, random)
+        parts = [(rows[chosen], shift) for chosen, shift in drawn]
+    result = _assembled(tables, [(np.flatnonzero(stays), np.zeros(stays.sum(), dtype=np.int64)), *parts])
+    return Change(result, f"{result['workloads'].num_rows:,} jobs from {workloads.num_rows:,}")
+
+
+def _permanent(tables: Tables) -> Array:
+    pods, workloads = tables["pods"], tables["workloads"]
+    has_no_end = ~(valid(pods, "run_us") | valid(pods, "t_end"))
+    # Only a Kubernetes cluster's services have claims and selectors, which a second copy would share.
+    is_service = np.isin(column(workloads, "kind"), [WorkloadKind.SERVICE, WorkloadKind.DAEMON])
+    stays = is_service & ("objects" in tables)
+    lasts = has_no_end & (is_service[workload_rows(tables)] | has_no_end.all())
+    stays[workload_rows(tables)[lasts | column(pods, "censor_left").astype(bool)]] = True
+    return np.asarray(stays)
+
+
+def _users(workloads: pa.Table, group: Array) -> Array:
+    """Number the users. Jobs that belong together have the user of the first."""
+    users = np.asarray(workloads.column("user").combine_chunks().cast(pa.utf8()).dictionary_encode("encode").indices)
+    if users.max() == 0:
+        raise InputError("the trace has fewer than two users", hint="resample days")
+    return np.asarray(users[np.unique(group, return_index=True)[1]][group])
+
+
+def _steps(offsets: Array, *units: tuple[int, int]) -> tuple[int, int]:
+    """Choose the first (unit, least count) that fits into the trace. Return the unit, and how many the trace has."""
+    span = int(offsets.max()) + 1
+    for unit, least in units:
+        if span > (least - 1) * unit:
+            return unit, math.ceil(span / unit)
+    return math.ceil(span * (1 + 1 / len(offsets)) / _STEPS), _STEPS
+
+
+def _blocks(offsets: Array, random: np.random.Generator) -> Iterator[_Part]:
+    step, count = _steps(offsets, (_DAY, _BLOCKS))
+    length = count // _BLOCKS
+    for position in range(0, count, length):
+        within = (offsets - int(random.random() * count) * step) % (count * step)
+        chosen = np.flatnonzero(within < min(length, count - position) * step)
+        yield chosen, (within + position * step - offsets)[chosen]
+
+
+def _of_users(offsets: Array, users: Array, random: np.random.Generator) -> Iterator[_Part]:
+    """Draw users with replacement, and rotate each by whole weeks, or in a shorter trace by days."""
+    step, count = _steps(offsets, (7 * _DAY, 3), (_DAY, _BLOCKS))
+    order = np.argsort(users, kind="stable")
+    by_user = np.split(order, np.flatnonzero(np.diff(users[order])) + 1)
+    for user, turn in random.random((len(by_user), 2)):
+        chosen = by_user[int(user * len(by_user))]
+        yield chosen, (offsets[chosen] + int(turn * count) * step) % (count * step) - offsets[chosen]
+
+
+def _assembled(tables: Tables, parts: list[_Part]) -> Tables:
+    """Copy the workloads of each part with their pods, in the order of submission and with new IDs."""
+    workloads, pods = tables["workloads"], tables["pods"]
+    source, shift = (np.concatenate(arrays) for arrays in zip(*parts, strict=True))
+    part = np.repeat(np.arange(len(parts)), [len(rows) for rows, _ in parts])
+    order = np.lexsort((source, column(workloads, "t_submit")[source] + shift))
+    source, shift, part = source[order], shift[order], part[order]
+    copy = np.zeros(len(source), dtype=np.int64)
+    by_source = np.argsort(source, kind="stable")
+    copy[by_source] = np.arange(len(source)) - np.searchsorted(source[by_source], source[by_source])
+    drawn = _numbered(_renamed(moved(workloads.take(source), WORKLOAD_TIMES, shift), copy), part)
+
+    owner = workload_rows(tables)
+    sizes = np.bincount(owner, minlength=workloads.num_rows)
+    new_owner = np.repeat(np.arange(len(source)), sizes[source])
+    nth = np.arange(len(new_owner)) - np.searchsorted(new_owner, new_owner)
+    taken = pods.take(np.argsort(owner, kind="stable")[(np.cumsum(sizes) - sizes)[source[new_owner]] + nth])
+    taken = with_column(_renamed(moved(taken, POD_TIMES, shift[new_owner]), copy[new_owner]), "workload_id", new_owner)
+    taken = taken.take(np.argsort(column(taken, "t_submit"), kind="stable"))
+    kept = {name: table for name, table in tables.items() if name not in ("usage", "pod_events")}
+    return kept | {"workloads": drawn, "pods": with_column(taken, "pod_id", np.arange(taken.num_rows))}
+
+
+def _renamed(table: pa.Table, copy: Array) -> pa.Table:
+    """Append to the name of each repeated job or pod the number of the repetition."""
+    suffixes = pa.array(["", *(f"-copy{number}" for number in range(1, int(copy.max()) + 1))]).take(copy)
+    return with_column(table, "name", pc.binary_join_element_wise(table["name"].cast(pa.utf8()), suffixes, ""))
+
+
+def _numbered(workloads: pa.Table, part: Array) -> pa.Table:
+    """Make each workload's row its ID. Parents and dependencies are those of the same part."""
+    if workloads["parent_id"].null_count + workloads["deps"].null_count < 2 * workloads.num_rows:
+        parts = part.tolist()
+        ids = {key: row for row, key in enumerate(zip(parts, workloads["workload_id"].to_pylist(), strict=True))}
+        parents = [
+            None if parent is None else ids.setdefault((own, parent), len(ids))  # a parent need not be a row
+            for own, parent in zip(parts, workloads["parent_id"].to_pylist(), strict=True)
+        ]
+        deps = [
+            some and [ids.setdefault((own, one), len(ids)) for one in some]
+            for own, some in zip(parts, workloads["deps"].to_pylist(), strict=True)
+        ]
+        workloads = with_column(with_column(workloads, "parent_id", parents), "deps", deps)
+    return with_column(workloads, "workload_id", np.arange(workloads.num_rows))
