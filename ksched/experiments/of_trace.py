@@ -56,9 +56,10 @@ trace: {trace}
 """
 _QUEUE_POLICIES = """\
     # Jobs start strictly in the order of submission.
-    fifo:
+    fcfs:
       plugins: [Fifo, GpuShare]
-    # The same, but a later job may start if it does not delay the first.
+      args: {Fifo: {headOfLine: true}}
+    # In the same order, but a later job may start if it does not delay the first.
     backfill:
       plugins: [Fifo, Backfill, GpuShare]
     # The shortest estimated run time first.

@@ -30,7 +30,7 @@ WARM_UP_SHARE = 0.25
 _SEEDS_APART = 1_000_003
 RECORDED_SEED = 0
 """The seed that selects a resampled trace itself."""
-MOST_RESAMPLED = {"workloads": 5000, "pods": 50_000}
+MOST_RESAMPLED = {"workloads": 3000, "pods": 6000}
 """The most rows of a trace that is resampled without being asked."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50

@@ -17,7 +17,7 @@ OPTIONS = {
     "job policy over time": ("Fifo", TIMED),
     "fewer nodes": ("MostAllocated", {"nodes": 6}),
     "more nodes over time": ("BestFit", {"nodes": 12, **TIMED}),
-    "lost node": ({}, {"faults": {"schedule": [{"at": "2m", "node_crash": {"nodes": ["apps-0"]}}]}, **TIMED}),
+    "lost node": ({}, {"faults": {"schedule": [{"at": "2m", "node_crash": {"node": "apps-0"}}]}, **TIMED}),
 }
 
 
