@@ -15,11 +15,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from ksched.common.pool import SPAWN
 from ksched.conformance.agreement import compare
 from ksched.conformance.cases import evaluate_case, evaluate_trajectory, read_cases
 from ksched.conformance.deviations import deviation_of
 from ksched.errors import InputError
-from ksched.experiments.worker_process import SPAWN
 from ksched.framework.kubernetes.version import known_versions
 from ksched.objects.manifests import no_collections
 

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import multiprocessing
 import os
-import threading
 from abc import abstractmethod
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from functools import partial
-from multiprocessing.connection import Connection, wait
-from typing import Any
 
+from ksched.common.pool import Pool, Worker
 from ksched.errors import InputError
-from ksched.experiments.worker import OnProgress, Task, at_most_every
-from ksched.experiments.worker_process import SPAWN, begin_worker
+from ksched.experiments.worker import OnProgress, Task, at_most_every, record_failure
+from ksched.experiments.worker_process import prepare_for_runs
 from ksched.runs.run_spec import RunOutcome
 
-_POLL_S = 0.2
 _REPORT_EVERY_S = 0.2
-_START_FAILURES_ALLOWED = 2
 
 PROCESSES = "processes"
 
@@ -28,9 +23,9 @@ class Executor(AbstractContextManager["Executor"]):
 
     @abstractmethod
     def room(self) -> list[str]:
-        """For every task it takes now, the group of the run that was done there before ("" for none).
+        """List the free places, each as the group of the run that was done there last ("" for none).
 
-        Few on purpose: what waits, waits in the runner.
+        The runner keeps all other tasks, so that it can give each worker runs of the trace that it has loaded.
         """
 
     @abstractmethod
@@ -78,128 +73,54 @@ class ThisProcess(Executor):
 
 
 class Processes(Executor):
-    """One fresh process per job, each given one run at a time.
+    """Gives one run at a time to each of ``jobs`` workers. A run fails if it takes longer than ``time_limit_s``."""
 
-    A pool of concurrent.futures breaks as a whole when one of its processes dies and cannot say which task killed it;
-    here the death of a process costs its own run only.
-    """
-
-    def __init__(self, jobs: int) -> None:
-        self._idle: list[_Process] = []
-        self._busy: dict[Connection, _Process] = {}
-        self._jobs = jobs
-        self._start_failures = 0
+    def __init__(self, jobs: int, time_limit_s: float | None = None) -> None:
+        self._pool = Pool(prepare_for_runs)
+        self._busy: dict[Worker, Task] = {}
+        self._jobs, self._time_limit_s = jobs, time_limit_s
 
     def room(self) -> list[str]:
-        """The idle processes, and those that were not needed so far."""
-        unborn = self._jobs - len(self._busy) - len(self._idle)
-        return [process.group for process in self._idle] + [""] * unborn
+        """The idle workers, and those that were not needed so far."""
+        idle = self._pool.affinities()
+        return idle + [""] * (self._jobs - len(self._busy) - len(idle))
 
     def submit(self, task: Task) -> None:
-        """Give the task to the idle process that did one of its group, to any idle one, or to a new one."""
-        self._idle.sort(key=lambda process: process.group == task.spec.group)
-        process = self._idle.pop() if self._idle else _Process()
-        process.start(task)
-        self._busy[process.connection] = process
+        """Give the task to the idle worker that did one of its group, to any idle one, or to a new one."""
+        work = partial(_execute, task)
+        self._busy[self._pool.submit(work, time_limit_s=self._time_limit_s, affinity=task.spec.group)] = task
 
     def completed(self, on_progress: OnProgress) -> list[RunOutcome]:
-        """Read what the processes say."""
+        """Read what the workers say."""
         outcomes = []
-        for connection in wait(list(self._busy), timeout=_POLL_S):
-            assert isinstance(connection, Connection)
-            process = self._busy[connection]
-            try:
-                message = connection.recv()
-            except (EOFError, OSError):
-                outcomes.append(self._lost(process))
-                continue
-            if isinstance(message, tuple):
-                self._start_failures = 0
-                process.ready = True
-                on_progress(*message)
-            elif isinstance(message, Exception):
-                raise message
-            else:
-                self._idle.append(self._busy.pop(connection))
-                outcomes.append(message)
+        for worker, reply in self._pool.wait(self._busy, on_progress):
+            task = self._busy.pop(worker)
+            if reply.error is not None:
+                raise reply.error
+            if reply.is_expired:
+                record_failure(task.spec, task.store, reply.failure, f"{reply.failure}\n")
+            status = RunOutcome(task.spec.run_id, "failed" if reply.is_expired else "lost", reply.failure)
+            outcomes.append(status if reply.failure else reply.value)
         return outcomes
 
-    def _lost(self, process: _Process) -> RunOutcome:
-        del self._busy[process.connection]
-        process.kill()
-        if not process.ready:
-            self._start_failures += 1
-            if self._start_failures > _START_FAILURES_ALLOWED:
-                raise InputError(
-                    "worker processes crashed during start-up",
-                    hint="see their output above, or use -j 1 to run in this process",
-                )
-        return RunOutcome(process.run_id, "lost")
-
     def __exit__(self, *_: object) -> None:
-        for process in (*self._idle, *self._busy.values()):
-            process.kill()
+        while self._busy:
+            self._busy.popitem()[0].stop()
+        self._pool.close()
 
 
-class _Process:
-    """A worker process and the line to it."""
-
-    def __init__(self) -> None:
-        self.connection, theirs = SPAWN.Pipe()
-        self._process = SPAWN.Process(target=_serve, args=(theirs,), daemon=True)
-        self._process.start()
-        theirs.close()  # so that its death is the end of the line
-        self.ready = False
-        self.run_id = ""
-        self.group = ""
-
-    def start(self, task: Task) -> None:
-        self.run_id, self.group = task.spec.run_id, task.spec.group
-        with suppress(OSError):  # it died idle; the read that follows says so
-            self.connection.send(task)
-
-    def kill(self) -> None:
-        self._process.kill()
-        self._process.join()
-        self.connection.close()
+def _execute(task: Task, context: None, report: OnProgress) -> RunOutcome:
+    report(task.spec.run_id, 0, 1)
+    return task(at_most_every(_REPORT_EVERY_S, report))
 
 
-def _serve(connection: Connection) -> None:
-    """Life of a worker process: tasks in; progress, outcomes and errors out, until the line ends."""
-    threading.Thread(target=_die_with_parent, daemon=True).start()
-    begin_worker()
-    report = at_most_every(_REPORT_EVERY_S, partial(_send, connection))
-    while True:
-        try:
-            task = connection.recv()
-        except EOFError:
-            return
-        message: Any
-        _send(connection, task.spec.run_id, 0, 1)  # so that a death from now on costs this run only
-        try:
-            message = task(report)
-        except Exception as error:
-            message = error
-        connection.send(message)
+def make_executor(name: str, jobs: int, time_limit_s: float | None = None) -> Executor:
+    """Create an executor: "processes" with ``jobs`` workers, or "dask://HOST:PORT", which has no time limit.
 
-
-def _send(connection: Connection, *message: Any) -> None:
-    with suppress(OSError):  # the parent is gone, and this process ends in a moment
-        connection.send(message)
-
-
-def _die_with_parent() -> None:
-    # What this process computes can be computed again; its claim must not outlive the sweep it belongs to.
-    parent = multiprocessing.parent_process()
-    if parent is not None:
-        parent.join()
-        os._exit(1)
-
-
-def make_executor(name: str, jobs: int) -> Executor:
-    """Create an executor: "processes" with ``jobs`` workers (1: in this process), or "dask://HOST:PORT"."""
+    A single worker is this process, unless it may have to be stopped for the time limit.
+    """
     if name == PROCESSES:
-        return Processes(jobs) if jobs > 1 else ThisProcess()
+        return Processes(jobs, time_limit_s) if jobs > 1 or time_limit_s is not None else ThisProcess()
     scheme, _, address = name.partition("://")
     if scheme == "dask" and address:
         from ksched.experiments.dask_cluster import DaskCluster

@@ -9,8 +9,10 @@ import atexit
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -46,6 +48,8 @@ class Inputs:
 
     def __init__(self, folder: Path | None = None) -> None:
         self._folder = folder
+        self._references: dict[int, str] = {}
+        """The references of the plugins that were stored together for the current policy, by their IDs."""
 
     def experiment(self, keys: Mapping[str, Any], caller: str) -> Experiment:
         """Read the keys of an experiment file. Paths are relative to the working directory; errors name ``caller``."""
@@ -67,13 +71,36 @@ class Inputs:
         if given is None or (isinstance(given, str) and given == "default"):
             return {}
         if isinstance(given, Mapping):
-            return dict(self.plain(given))
+            return dict(self.plain_policy(given))
         if isinstance(given, str | os.PathLike) and is_profile_file(Path(given)):
             return {"profile": os.fspath(given)}
         if isinstance(given, str):
             return fragment_of_names(split_names(given))
         plugins = given if isinstance(given, list | tuple) else [given]
-        return fragment_of_names([self._reference(plugin) for plugin in plugins])
+        with self._together(plugins):
+            return fragment_of_names([self._reference(plugin) for plugin in plugins])
+
+    def plain_policy(self, given: Any) -> Any:
+        """Convert a policy like :meth:`plain`, so that its plugins keep the variables that they share."""
+        with self._together(given):
+            return self.plain(given)
+
+    @contextmanager
+    def _together(self, policy: Any) -> Iterator[None]:
+        from ksched.framework.configure import snapshots
+
+        named: dict[str, object] = {}
+        for plugin in {id(plugin): plugin for plugin in _plugins_in(policy)}.values():
+            name = (plugin if isinstance(plugin, type) else type(plugin)).__name__
+            named[f"{name}{len(named)}" if name in named else name] = plugin
+        if len(named) > 1:
+            digest, content = snapshots.dump(named)
+            path = self._store(f"{next(iter(named))}-{digest[:ID_LENGTH]}{registry.SNAPSHOT}", content)
+            self._references = {id(plugin): f"{path}:{name}" for name, plugin in named.items()}
+        try:
+            yield
+        finally:
+            self._references = {}
 
     def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
         """Convert a job table, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment."""
@@ -112,6 +139,8 @@ class Inputs:
 
         if isinstance(plugin, str | os.PathLike):
             return str(os.fspath(plugin))
+        if id(plugin) in self._references:
+            return self._references[id(plugin)]
         cls = plugin if isinstance(plugin, type) else type(plugin)
         if plugin is not cls and not registry.points_of(cls):
             raise InputError(
@@ -149,6 +178,17 @@ class Inputs:
 
     def _path(self, name: str) -> Path:
         return (self._folder or scratch_folder() / "inputs").absolute() / name
+
+
+def _plugins_in(value: Any) -> Iterator[object]:
+    """Yield the classes and instances of plugins in a policy, except those that are installed."""
+    if isinstance(value, Mapping | list | tuple) and not registry.points_of(type(value)):
+        for item in chain.from_iterable(value.items()) if isinstance(value, Mapping) else value:
+            yield from _plugins_in(item)
+    elif isinstance(value, type):
+        yield from [value] if registry.points_of(value) and not registry.registered_name(value) else ()
+    elif not isinstance(value, str) and registry.points_of(type(value)):
+        yield value
 
 
 class _Unnumbered(Document):

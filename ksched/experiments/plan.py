@@ -29,6 +29,7 @@ from ksched.experiments.policy import (
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration
+from ksched.framework.configure.plugin_state import fresh_plugins
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import (
     check_group_placement,
@@ -96,6 +97,7 @@ class Plan:
         }
 
 
+@fresh_plugins()
 def make_plan(
     experiment: Experiment,
     *,

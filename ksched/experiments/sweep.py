@@ -12,14 +12,13 @@ from typing import TYPE_CHECKING, Any
 import ksched
 from ksched.common.encoding import printable
 from ksched.errors import InputError, short_path
-from ksched.experiments.executors import PROCESSES, Executor, Processes, default_jobs, make_executor
+from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, link_run, update_dataset
-from ksched.experiments.time_limit import limited
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.runs.simulation import simulate
 
@@ -178,10 +177,8 @@ def run_plans(
     """Run several plans, by result directory, on the same workers. Raise InputError after the first with a failure."""
     total = sum(len(plan.selected) for plan in plans.values())
     jobs = jobs or default_jobs()
-    # A time limit marks the policy as untrusted, so even a single worker gets a process of its own.
-    executor = make_executor(PROCESSES, jobs) if time_limit_s is None else Processes(jobs)
-    with executor as workers, _watcher(total, progress) as watcher:
-        return [run_on(workers, plan, root, watcher, cache, time_limit_s) for root, plan in plans.items()]
+    with make_executor(PROCESSES, jobs, time_limit_s) as workers, _watcher(total, progress) as watcher:
+        return [run_on(workers, plan, root, watcher, cache) for root, plan in plans.items()]
 
 
 def run_on(
@@ -190,11 +187,10 @@ def run_on(
     root: Path,
     watcher: Watcher | None = None,
     cache: Path | None = None,
-    time_limit_s: float | None = None,
 ) -> Sweep:
     """Run a plan on workers that are open already. Raise InputError if a run fails."""
     with _opened_store(plan, root, cache) as store:
-        result = run_all(plan.selected, store, limited(simulate, time_limit_s), workers, watcher, is_open=True)
+        result = run_all(plan.selected, store, simulate, workers, watcher, is_open=True)
     sweep = Sweep(store.root, plan, result)
     sweep.raise_failures()
     return sweep

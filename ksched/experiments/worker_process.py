@@ -1,50 +1,19 @@
-"""Worker processes, which start without the user's script and keep their memory small.
-
-They do not import pandas, and return unused memory to the system.
-"""
+"""Keep a worker process small: it does not import pandas, and returns unused memory to the system."""
 
 from __future__ import annotations
 
-import signal
 import sys
-import threading
 from importlib.abc import MetaPathFinder
-from multiprocessing.context import SpawnContext, SpawnProcess
-from types import ModuleType
 
 import pyarrow as pa
 
-_starting = threading.Lock()
+from ksched.common.worker_loop import Prepared
 
 
-class _Process(SpawnProcess):
-    def start(self) -> None:
-        """Start the process as multiprocessing does, but without importing the user's script.
-
-        Tasks use no function of that script. Importing one without ``if __name__ == "__main__":`` would start its
-        experiment again in every process.
-        """
-        with _starting:
-            script = sys.modules["__main__"]
-            sys.modules["__main__"] = ModuleType("__main__")
-            try:
-                super().start()
-            finally:
-                sys.modules["__main__"] = script
-
-
-class _Context(SpawnContext):
-    Process = _Process
-
-
-SPAWN = _Context()
-"""The multiprocessing context of all worker processes; it is the same on Linux, macOS and Windows."""
-
-
-def begin_worker() -> None:
+def prepare_for_runs() -> Prepared:
     """Prepare a process that was started for runs."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C
     start_small()
+    return Prepared()
 
 
 def start_small() -> None:

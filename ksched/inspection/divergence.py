@@ -37,9 +37,9 @@ Runs with ``decisions: none`` are simulated again up to their first different bi
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
 from dataclasses import asdict, dataclass
+from functools import partial
 from itertools import chain
 from operator import itemgetter
 from pathlib import Path
@@ -47,11 +47,12 @@ from typing import Any
 
 import pyarrow.compute as pc
 
+from ksched.common.pool import Pool
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.store import ResultStore, pretty_json
-from ksched.experiments.worker_process import SPAWN, begin_worker
+from ksched.experiments.worker_process import prepare_for_runs
 from ksched.inspection.diff import Row, compared
 from ksched.inspection.explain import RunExplainer
 from ksched.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
@@ -156,15 +157,19 @@ def _entries(pairs: list[Pair], jobs: int = 1) -> list[dict[str, Any]]:
     groups = list(by_baseline.values())
     if jobs > 1 and len(groups) > 1:
         # A separate process also keeps the simulations' memory out of this one.
-        with ProcessPoolExecutor(min(jobs, len(groups)), SPAWN, begin_worker) as pool:
-            found = list(pool.map(_entries_of_group, groups))
+        with Pool(prepare_for_runs) as pool:
+            replies = dict(pool.map(enumerate(partial(_entries_of_group, group) for group in groups), jobs))
+        for reply in replies.values():
+            if reply.error or reply.failure:
+                raise reply.error or InputError(f"the first divergence cannot be found: {reply.failure}")
+        found = [replies[number].value for number in range(len(groups))]
     else:
         found = [_entries_of_group(group) for group in groups]
     entries = dict(zip(chain.from_iterable(groups), chain.from_iterable(found), strict=True))
     return [entries[pair] for pair in pairs]
 
 
-def _entries_of_group(group: list[Pair]) -> list[dict[str, Any]]:
+def _entries_of_group(group: list[Pair], *_: object) -> list[dict[str, Any]]:
     """Build the entries of pairs that share a baseline."""
     return list(map(_entry, group, _divergences([pair.run for pair in group], group[0].baseline)))
 

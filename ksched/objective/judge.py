@@ -5,24 +5,22 @@ from __future__ import annotations
 import json
 import math
 import pickle
-import random
 from collections.abc import Iterable
-from copy import deepcopy
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-import numpy as np
-
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
-from ksched.experiments.plan import make_plan
+from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_modules import load_file
+from ksched.framework.configure.plugin_state import seed_generators
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
@@ -38,34 +36,59 @@ from ksched.report.analysis.work import (
 )
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
+from ksched.report.metrics.registry import all_metrics
 from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
 
 BASELINE, _CANDIDATE = "baseline", "candidate"
+_MOST_PODS_TO_WARM = 5000
 
 
 class Judge:
-    """Holds the workloads and the baseline's work."""
+    """Holds the workloads. Creating it runs no code of the baseline or of a metric, so that it can be forked."""
 
     def __init__(self, problem: Problem) -> None:
         self._problem, self._inputs = problem, Inputs()
-        self.notes: list[str] = []
-        """What the import of the workloads inferred, changed or left out."""
         self._workloads = Workloads(problem.folder, problem.data)
-        experiment = self._inputs.experiment(problem.keys, CALLER)
-        known = checked_metrics(experiment, pickle.loads(problem.functions))
+        keys = {name: value for name, value in self._keys_with("default", {}).items() if name != "metrics"}
+        plan = self._plan(self._inputs.experiment(keys, CALLER))
+        for planned in plan.runs:
+            if any(cell[SEED] in problem.seeds for cell in planned.cells):
+                keep_trace(planned.spec)
+        # Filling the caches and importing what a run needs is a large part of a short run.
+        if plan.most_pods <= _MOST_PODS_TO_WARM:
+            with suppress(InputError):
+                grid = self._simulate(plan, "default")
+                Values([all_metrics()["job_completion_mean"]]).add(grid)
+
+    def _keys_with(self, name: str, policy: Any) -> dict[str, Any]:
+        keys = self._problem.keys
+        return {**keys, "axes": {**keys["axes"], "policy": {name: policy}}}
+
+    def _load_metrics(self) -> None:
+        problem = self._problem
+        known = all_metrics(pickle.loads(problem.functions))
+        if problem.keys.get("metrics"):
+            known = checked_metrics(self._inputs.experiment(problem.keys, CALLER), pickle.loads(problem.functions))
         self._names = [find_name(text, known, where=CALLER) for text in (problem.metric, *problem.metrics)]
         self._metric = known[self._names[0][0]]
-        self._values = Values({name: known[name] for name, _ in self._names}.values())
-        self._values.add(self._simulate(experiment, BASELINE, keeps_traces=True))
+        self._metrics = list({name: known[name] for name, _ in self._names}.values())
+
+    def measure_baseline(self) -> tuple[bytes, list[str]]:
+        """Return the baseline's pickled values and work, and what the import of the workloads inferred or changed."""
+        self._load_metrics()
+        plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
+        self._values.add(self._simulate(plan, BASELINE))
         self._check_metric()
         work = self._values.work_by_policy()[BASELINE]
-        self._rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
+        notes = [note for one in plan.imports.values() for note in one.notes]
         if self._metric.better == "lower" and any(one.cut_off for seeds in work.values() for one in seeds.values()):
-            self.notes.append(
+            notes.append(
                 f"the horizon cuts off running jobs. If {self._metric.name} covers only the jobs that ended, "
                 "completing more can make it worse; remove the horizon, or maximize completed_jobs"
             )
+        rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
+        return pickle.dumps((self._values.with_metrics([]), rules)), notes
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -78,32 +101,31 @@ class Judge:
                 hint=f"use one of {choices}" if parts else "choose another metric, or a baseline that completes jobs",
             )
 
-    def _simulate(self, experiment: Experiment, label: str, *, keeps_traces: bool = False) -> Grid:
-        plan = make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads, only_draws=True)
-        self.notes = [note for one in plan.imports.values() for note in one.notes]
+    def _plan(self, experiment: Experiment) -> Plan:
+        return make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads, only_draws=True)
+
+    def _simulate(self, plan: Plan, label: str) -> Grid:
         runs = []
         for planned in plan.runs:
             cells = [cell for cell in planned.cells if cell[SEED] in self._problem.seeds]
             if cells:
                 if planned.spec.external is not None:
                     raise InputError("an external scheduler cannot be a candidate", hint="use ksched.evaluate")
-                if keeps_traces:
-                    keep_trace(planned.spec)
                 # The plugins have just been hashed, so they need not be checked for changes.
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
         return Grid(results, {"policy": label})
 
-    def judge(self, candidate: Candidate, folder: Path) -> Outcome:
+    def judge(self, candidate: Candidate, folder: Path, baseline: bytes) -> Outcome:
         """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
-        random.seed(0)  # or a candidate that uses the global generators would depend on its worker
-        np.random.seed(0)
-        keys = self._problem.keys
-        axes = {**keys["axes"], "policy": {_CANDIDATE: _unpack(candidate, folder)}}
-        grid = self._simulate(self._inputs.experiment({**keys, "axes": axes}, _CANDIDATE), _CANDIDATE)
+        seed_generators(0)  # for what a candidate draws when it is loaded
+        self._load_metrics()
+        keys = self._keys_with(_CANDIDATE, _unpack(candidate, folder))
+        grid = self._simulate(self._plan(self._inputs.experiment(keys, _CANDIDATE)), _CANDIDATE)
         is_complete = all(map(did_all_work, _runs_of(grid)))
-        measured = deepcopy(self._values)
+        stored, self._rules = pickle.loads(baseline)
+        measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=not is_complete)
         self._check_fairness(grid, None if is_complete else measured)
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):

@@ -7,13 +7,15 @@ import os
 import sys
 import tempfile
 import uuid
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Self
 
 import cloudpickle
+from pydantic import ValidationError
 
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics, inline_experiment
@@ -22,11 +24,14 @@ from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED
 from ksched.experiments.inline import Inputs
 from ksched.experiments.time_limit import parse_time_limit
+from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
 from ksched.report.analysis.primary import find_name
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+from ksched.traces import load_trace
+from ksched.traces.edit import edit_trace
 
 _SOURCE = "candidate.py"
 _MAX_COPIED = 4
@@ -50,8 +55,9 @@ class Objective:
         holdout: The number of last seeds that only :attr:`held_out` uses.
         time_limit: The wall-clock time for all runs of a candidate.
         memory_limit: The memory that a candidate's runs may allocate (enforced on Linux).
-        isolate: Whether each candidate gets a new process. False is faster, for candidates that you trust to change no
-            global state: they share a process until one fails, as the policies of :func:`ksched.evaluate` do.
+        isolate: Whether each candidate gets a new process. With False they share one until one fails, as the
+            policies of :func:`ksched.evaluate` do. That is faster, by seconds on macOS and Windows, but a candidate
+            that patches a library affects later ones.
         data: The folder of public traces (default: $KSCHED_DATA).
         **keys: As for :func:`ksched.evaluate`.
 
@@ -85,8 +91,6 @@ class Objective:
         data: Path | str | None = None,
         **keys: Any,
     ) -> None:
-        if not hasattr(os, "fork"):
-            raise InputError("an objective needs Linux or macOS", where=CALLER, hint="on Windows, use WSL")
         if "policy" in keys or "policy" in (keys.get("axes") or ()):
             raise InputError("an objective has no 'policy'", where=CALLER, hint="call it with one, or pass baseline=")
         if not isinstance(metrics, Iterable):
@@ -116,7 +120,7 @@ class Objective:
         self._held_out_seeds = seeds[len(seeds) - holdout :]
         self._set_up(
             Problem(
-                keys=keys if custom else _without_decisions(keys),
+                keys=_with_traces(keys, partial(_prepared, data=data, keeps_decisions=bool(custom))),
                 metric=names[0],
                 metrics=tuple(names[1:]),
                 functions=cloudpickle.dumps(functions),
@@ -129,11 +133,12 @@ class Objective:
                 isolate=isolate,
             )
         )
-        self.notes = self._workers.start()
+        self.notes = self._workers.notes
         sys.stderr.writelines(f"trace: {note}\n" for note in self.notes)
 
     def _set_up(self, problem: Problem) -> None:
         self._problem, self._id, self._workers = problem, uuid.uuid4().hex, Workers(problem)
+        self._baseline = self._workers.baseline
         self.seeds = [int(seed) for seed in problem.seeds]
         self._held_out: Objective | None = None
 
@@ -221,7 +226,7 @@ class Objective:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
-        self._workers = _copied.setdefault(self._id, Workers(self._problem))
+        self._workers = _copied.setdefault(self._id, Workers(self._problem, self._baseline))
         for key in list(_copied)[:-_MAX_COPIED]:
             with suppress(KeyError):  # another thread was first
                 del _copied[key]
@@ -257,15 +262,28 @@ def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[str 
     return names, list(custom.values())
 
 
-def _without_decisions(keys: dict[str, Any]) -> dict[str, Any]:
-    """Store no decisions unless the keys ask for them: no built-in metric reads them."""
-
-    def lean(trace: dict[str, Any]) -> dict[str, Any]:
-        return trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
-
+def _with_traces(keys: dict[str, Any], change: Callable[[dict[str, Any]], dict[str, Any]]) -> dict[str, Any]:
     if "trace" in keys:
-        return keys | {"trace": lean(keys["trace"])}
-    return keys | {"axes": keys["axes"] | {"trace": {name: lean(one) for name, one in keys["axes"]["trace"].items()}}}
+        return keys | {"trace": change(keys["trace"])}
+    return keys | {"axes": keys["axes"] | {"trace": {name: change(one) for name, one in keys["axes"]["trace"].items()}}}
+
+
+def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions: bool) -> dict[str, Any]:
+    """Convert the files that a trace is read from once, here: their readers start threads, which rule out a fork.
+
+    Decisions are stored only on request or for custom metrics, since no built-in metric reads them.
+    """
+    if not keeps_decisions:
+        trace = trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
+    with suppress(InputError, ValidationError):  # the workers report a mistake with its key
+        given = TraceFragment.model_validate(trace)
+        if (given.name or given.path) and (given.name or given.edit.join or given.edit.nodes):
+            folder = None if data is None else Path(data)
+            whole = load_trace(given.name or Path(given.path or ""), data=folder)
+            if whole.manifest.generator is None:
+                edited = edit_trace(whole, given.edit.located(Path.cwd()), data=folder)
+                return Inputs().trace(edited) | {key: trace[key] for key in ("replay", "replicates") if key in trace}
+    return trace
 
 
 def _pack(candidate: Any) -> Candidate:
@@ -281,7 +299,7 @@ def _pack(candidate: Any) -> Candidate:
 
         if isinstance(candidate, list | tuple):
             candidate = [stored(one, f"candidate{number}.py") for number, one in enumerate(candidate, 1)]
-        policy = Inputs(folder).plain(stored(candidate))
+        policy = Inputs(folder).plain_policy(stored(candidate))
         names = policy if isinstance(policy, list) else [policy]
         if not isinstance(policy, dict | None) and not all(isinstance(name, str) for name in names):
             raise InputError(f"{candidate!r:.80} is not a policy", hint="pass a plugin, a list of them, or source text")

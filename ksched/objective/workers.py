@@ -1,128 +1,102 @@
-"""The worker processes of one objective, as its caller sees them."""
+"""An objective's use of the pool: how its workers are prepared, and their tasks."""
 
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
-import threading
-import weakref
+import tempfile
+import traceback
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from multiprocessing.connection import Connection, Pipe, wait
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING
 
+from ksched.common.pool import Pool
+from ksched.common.worker_loop import Prepared, Rules, Task, plugin_location
 from ksched.errors import InputError
+from ksched.experiments.worker import describe
+from ksched.experiments.worker_process import start_small
+from ksched.framework.configure.plugin_state import has_run_user_code
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 
-_EXIT_S = 2
-# Threads do not survive a fork, and one candidate is to use one core.
-_ENVIRONMENT = {"OPENBLAS_NUM_THREADS": "1", "ARROW_DEFAULT_MEMORY_POOL": "system"}
+if TYPE_CHECKING:
+    from ksched.objective.judge import Judge
+
+_MAX_ERROR = 2000
+_MAX_SHARING = 100
+"""Candidates after which a shared process is replaced, since it keeps the modules of each."""
+# A process with threads is not forked, and one candidate is to use one core.
+_ENVIRONMENT = {
+    "OPENBLAS_NUM_THREADS": "1",
+    "ARROW_DEFAULT_MEMORY_POOL": "system",
+    "JE_ARROW_MALLOC_CONF": "background_thread:false",
+}
 
 
-class _Worker:
-    """A subprocess, since the daemon processes of Dask and of pools may not have children of ``multiprocessing``."""
-
-    def __init__(self, problem: Problem) -> None:
-        self.connection, theirs = Pipe()
-        self.is_ready = False
-        self.notes: list[str] = []
-        command = [sys.executable, "-P", "-m", "ksched.objective.server", str(theirs.fileno())]
-        environment = os.environ | _ENVIRONMENT | {"PYTHONPATH": os.pathsep.join(problem.import_path)}
-        with theirs:
-            process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()], env=environment, start_new_session=True
-            )
-        self.stop = weakref.finalize(self, _stop, self.connection, process, os.getpid())
-        self.connection.send(problem)
-
-    def await_start(self) -> None:
-        """Raise InputError if the workloads cannot be loaded or the baseline fails."""
-        if not self.is_ready:
-            try:
-                answer = self.connection.recv()
-            except (EOFError, OSError):
-                answer = InputError("a worker process crashed during start-up", where=CALLER, hint="see its output")
-            if isinstance(answer, Exception):
-                raise answer
-            self.is_ready, self.notes = True, answer
-
-
-def _stop(connection: Connection, process: subprocess.Popen[bytes], owner: int) -> None:
-    if os.getpid() == owner:
-        with suppress(OSError):
-            connection.send(None)  # a fork of this process may hold the connection open
-        connection.close()
-        with suppress(subprocess.TimeoutExpired):
-            process.wait(_EXIT_S)
-        process.kill()
-        process.wait()
+class _Failed(Exception):
+    """A candidate's error, as text."""
 
 
 class Workers:
-    """Starts workers as they are needed, and keeps them until it is closed or collected. Threads may share it."""
+    """The workers of one objective. Unless it is given, they first measure the ``baseline``.
 
-    def __init__(self, problem: Problem) -> None:
-        self._problem, self._owner = problem, os.getpid()
-        self._idle: list[_Worker] = []
-        self._lock = threading.Lock()
+    Raises:
+        InputError: The workloads cannot be loaded, or the baseline fails.
+    """
 
-    def start(self) -> list[str]:
-        """Start one worker, wait until it is ready, and return the notes of the workloads' import."""
-        worker = self._take()
-        try:
-            worker.await_start()
-        except BaseException:
-            worker.stop()
-            raise
-        self._idle.append(worker)
-        return worker.notes
-
-    def _take(self) -> _Worker:
-        with self._lock:
-            if self._owner != os.getpid():  # forked: those workers answer the parent
-                self._owner, self._idle = os.getpid(), []
-            while self._idle:
-                if not (worker := self._idle.pop()).connection.poll():  # an idle one is readable only if it died
-                    return worker
-        return _Worker(self._problem)
+    def __init__(self, problem: Problem, baseline: bytes | None = None) -> None:
+        self._problem = problem
+        rules = Rules(1 if problem.isolate else _MAX_SHARING, problem.memory_limit, _ENVIRONMENT)
+        self._pool = Pool(partial(_prepare, problem), rules)
+        self.notes: list[str] = []
+        if baseline is None:
+            ((_, reply),) = self._pool.map([(0, _measure_baseline)], 1)
+            if reply.error or reply.failure:
+                self.close()
+                raise reply.error or InputError(reply.failure.replace("candidate", "baseline"), where=CALLER)
+            baseline, self.notes = reply.value
+        self.baseline: bytes = baseline
 
     def answers(self, candidates: Iterable[tuple[int, Candidate]], jobs: int) -> Iterator[tuple[int, Outcome | str]]:
         """Yield each candidate's number with its outcome or error text, in the order in which they finish."""
-        busy: dict[Connection, tuple[_Worker, int, Candidate]] = {}
-        try:
-            for number, candidate in candidates:
-                worker = self._take()
-                busy[worker.connection] = worker, number, candidate
-                if worker.is_ready:
-                    worker.connection.send(candidate)
-                while len(busy) >= jobs:
-                    yield from self._collect(busy)
-            while busy:
-                yield from self._collect(busy)
-        finally:
-            for worker, _, _ in busy.values():
-                worker.stop()
-
-    def _collect(self, busy: dict[Connection, tuple[_Worker, int, Candidate]]) -> Iterator[tuple[int, Outcome | str]]:
-        for connection in wait(list(busy)):
-            assert isinstance(connection, Connection)
-            worker, number, candidate = busy[connection]
-            if not worker.is_ready:
-                worker.await_start()
-                connection.send(candidate)
-                continue
-            try:
-                answer = connection.recv()
-                self._idle.append(worker)
-            except (EOFError, OSError):
-                worker.stop()
-                answer = "the worker process died during this candidate (out of memory, or killed)"
-            del busy[connection]
-            yield number, answer
+        with tempfile.TemporaryDirectory(prefix="ksched-", ignore_cleanup_errors=True) as scratch:
+            root, limit = Path(scratch).resolve(), self._problem.memory_limit
+            tasks: Iterator[tuple[int, Task]] = (
+                (number, partial(_judge, candidate, root / str(number), self.baseline, limit))
+                for number, candidate in candidates
+            )
+            for number, reply in self._pool.map(tasks, jobs, self._problem.time_limit_s):
+                problem = reply.failure or str(reply.error or "")
+                yield number, problem.replace(f"{root / str(number)}{os.sep}", "")[:_MAX_ERROR] or reply.value
 
     def close(self) -> None:
         """Stop the idle workers."""
-        with self._lock:
-            idle, self._idle = self._idle, []
-        for worker in idle:
-            worker.stop()
+        self._pool.close()
+
+
+def _prepare(problem: Problem) -> Prepared:
+    os.chdir(problem.folder)
+    sys.path[:] = problem.import_path
+    from ksched.objective.judge import Judge
+
+    import_module("ksched.framework.configure.snapshots")  # once here, and not in every fork
+    start_small()
+    return Prepared(Judge(problem), has_run_user_code())
+
+
+def _measure_baseline(judge: Judge, report: object) -> tuple[bytes, list[str]]:
+    return judge.measure_baseline()
+
+
+def _judge(candidate: Candidate, folder: Path, baseline: bytes, memory_limit: int, judge: Judge, _: object) -> Outcome:
+    try:
+        folder.mkdir(exist_ok=True)
+        return judge.judge(candidate, folder, baseline)
+    except BaseException as error:
+        if isinstance(error, MemoryError) or isinstance(error.__cause__, MemoryError):
+            place = plugin_location(traceback.extract_tb((error.__cause__ or error).__traceback__))
+            raise _Failed(
+                f"the candidate exceeded the memory limit of {memory_limit / 2**20:,.0f} MiB{place}"
+            ) from None
+        raise _Failed(describe(error)) from None

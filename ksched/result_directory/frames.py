@@ -11,8 +11,10 @@ def to_pandas(table: pa.Table) -> pd.DataFrame:
     nullable = {pa.int64(): pd.Int64Dtype(), pa.int32(): pd.Int32Dtype(), pa.bool_(): pd.BooleanDtype()}
     # Columns without nulls are plain numpy: faster, and what everybody expects.
     with_nulls = {name for name in table.column_names if table[name].null_count}
-    frame: pd.DataFrame = table.select([n for n in table.column_names if n not in with_nulls]).to_pandas()
+    plain = table.select([name for name in table.column_names if name not in with_nulls])
+    frame: pd.DataFrame = plain.to_pandas(use_threads=False)  # a worker with threads cannot be forked
     if with_nulls:
-        masked = table.select([n for n in table.column_names if n in with_nulls]).to_pandas(types_mapper=nullable.get)
+        masked = table.select([name for name in table.column_names if name in with_nulls])
+        masked = masked.to_pandas(use_threads=False, types_mapper=nullable.get)
         frame = pd.concat([frame, masked], axis=1)[table.column_names]
     return frame

@@ -15,6 +15,7 @@ from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
+from ksched.framework.configure.plugin_state import fresh_plugins, restore_plugins, seed_generators
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
@@ -63,17 +64,34 @@ def simulate(
 
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
-    setup = _setup(spec)
-    reason = "the kernel's events are logged" if log is not None else next(full_model_reasons(setup), None)
-    if reason is None:
+    with _fresh_setup(spec) as setup:
+        reason = "the kernel's events are logged" if log is not None else next(full_model_reasons(setup), None)
+        if reason is not None:
+            return _on_full_model(spec, progress, profile_plugins, log, setup, reason)
         try:
             with rare_collections(), watching_for_handovers():
                 output = _complete(Simulation(spec, progress, setup=setup, direct=True), profile_plugins)
             return replace(output, path="direct", path_reason="the control plane is ideal and nothing observes it")
         except NeedsFullModel as error:
             reason = str(error)
+    with _fresh_setup(spec) as setup:
+        return _on_full_model(spec, progress, profile_plugins, log, setup, reason)
+
+
+def _on_full_model(
+    spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None, setup: Setup, reason: str
+) -> RunOutput:
     with rare_collections(), logged_kernel(log) as kernel:
         return replace(_complete(Simulation(spec, progress, kernel, setup=setup), profile_plugins), path_reason=reason)
+
+
+@contextmanager
+def _fresh_setup(spec: RunSpec) -> Iterator[Setup]:
+    """Load a run's plugins, in the state in which they were submitted."""
+    with fresh_plugins():
+        setup = _setup(spec)
+        seed_generators(spec.seed)
+        yield setup
 
 
 def _setup(spec: RunSpec) -> Setup:
@@ -86,6 +104,7 @@ def setup_of(spec: RunSpec) -> Setup:
     """Load what the cluster of a run is built from."""
     assert spec.scheduler is not None
     trace, options = trace_of(spec), spec.config["replay"]
+    restore_plugins()
     scheduler = spec.scheduler.load()
     if spec.uncached:
         profiles = tuple(replace(profile, uncached=frozenset(spec.uncached)) for profile in scheduler.profiles)

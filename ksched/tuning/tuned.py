@@ -16,7 +16,7 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import update_dataset
 from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
-from ksched.experiments.time_limit import limited, parse_time_limit
+from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Values
@@ -199,7 +199,7 @@ class _Tuning:
             ) from error
         metrics = [self.metrics[name] for name, _ in self.goals]
         search = Search(self.keys, metrics, self.number)
-        with make_executor(self.executor, self.jobs) as executor:
+        with make_executor(self.executor, self.jobs, self.time_limit_s) as executor:
             for _ in search.run(lambda asked: self._evaluate(asked, executor)):
                 leading = next(iter(search.best()), None)
                 goal, baseline = _goal_name(self.goals[0]), self.experiment.baseline["policy"]
@@ -243,7 +243,7 @@ class _Tuning:
 
         plan = self._training_plan({_name(number): values for number, values in asked})
         store = create_store(plan, self.directory)
-        run_all(plan.selected, store, limited(simulate, self.time_limit_s), executor, is_open=True)
+        run_all(plan.selected, store, simulate, executor, is_open=True)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
             return [Trial(number, values, (math.nan,) * len(self.goals)) for number, values in asked]
         results = open_results(self.directory)

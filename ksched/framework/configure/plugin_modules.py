@@ -10,12 +10,14 @@ import threading
 import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import cache
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import CodeType, ModuleType
 
 from ksched.errors import InputError
 from ksched.framework.configure.plugin_sources import imported_sources
+from ksched.framework.configure.plugin_state import LoadedCode
 
 FILE_MODULE = "ksched_user_plugin_"
 """Name prefix of modules loaded from a file."""
@@ -43,11 +45,52 @@ def _import_for_plugin(name: str) -> Iterator[None]:
         _imported_for_plugins.pop()
 
 
+_loaded: dict[str, LoadedCode] = {}
+"""The state of the user's modules, by the name of the one that was asked for."""
+
+
+def _unload_if_spoiled(name: str) -> None:
+    """Forget a module, and those of the user that it reaches, if a run has changed what cannot be restored."""
+    if name in _loaded and _loaded[name].is_spoiled():
+        for module in _loaded.pop(name).modules:
+            sys.modules.pop(module, None)
+            _loaded.pop(module, None)
+
+
+def imported_afresh(name: str) -> ModuleType:
+    """Import a plugin's module, and remember the state of its project unless that is ksched."""
+    top = name.partition(".")[0]
+    if top in ("ksched", "ksched_plugins", "__main__"):
+        return importlib.import_module(name)
+    with _lock:
+        _unload_if_spoiled(name)
+        module = importlib.import_module(name)
+        if name not in _loaded or id(module) not in _loaded[name].reached:
+            root = _root_of(top)
+            is_library = root is None or "site-packages" in root.parts or "dist-packages" in root.parts
+
+            @cache
+            def is_own(other: str) -> bool:
+                first = other.partition(".")[0]
+                is_beside = not is_library and first not in ("ksched", "ksched_plugins", "__main__")
+                return first == top or (is_beside and _root_of(first) == root)
+
+            _loaded[name] = LoadedCode([module], is_own, is_shared=True)
+        return module
+
+
+def _root_of(top: str) -> Path | None:
+    """Return the folder that a top-level module or package was imported from."""
+    variables = getattr(sys.modules.get(top), "__dict__", {})
+    place = next(iter(variables.get("__path__") or ()), None) or variables.get("__file__")
+    return None if place is None else Path(place).parent
+
+
 def import_module(name: str, where: str | None) -> ModuleType:
     """Import a module by name; raise InputError on failure."""
     try:
         with _import_for_plugin(name):
-            return importlib.import_module(name)
+            return imported_afresh(name)
     except StartsExperiment:
         raise InputError(
             f"the module {name} starts an experiment when it is imported for its plugin",
@@ -74,10 +117,16 @@ def load_file(target: str, base: Path | None, where: str | None) -> ModuleType:
     # No dot in it: pickle would import the package before the dot, which does not exist.
     name = f"{FILE_MODULE}{path.stem}_{digest}"
     with _lock:
-        if name in sys.modules:
+        for loaded in (name, *(key.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for key in sources)):
+            _unload_if_spoiled(loaded)
+        if name in sys.modules and all(module in sys.modules for module in _modules_of(name)):
             return sys.modules[name]
         _neighbours.offer(path.parent, {key: source for key, source in sources.items() if key != path.name})
         return _run(name, path)
+
+
+def _modules_of(name: str) -> set[str]:
+    return _loaded[name].modules if name in _loaded else set()
 
 
 def _run(name: str, path: Path) -> ModuleType:
@@ -133,6 +182,17 @@ class _SourceLoader(SourceFileLoader):
         code: CodeType = self.source_to_code(self.get_data(self.path), self.path)
         return code
 
+    def exec_module(self, module: ModuleType) -> None:
+        try:
+            super().exec_module(module)
+        except StartsExperiment:
+            self._remember(module)
+            raise
+        self._remember(module)
+
+    def _remember(self, module: ModuleType) -> None:
+        _loaded[module.__name__] = LoadedCode([module], lambda name: name == module.__name__ or _neighbours.has(name))
+
 
 class _Neighbours:
     """An import finder for modules next to plugin files, which are not on ``sys.path``."""
@@ -162,6 +222,10 @@ class _Neighbours:
                     del sys.modules[loaded]
             self._folders[name], self._sources[name] = folder, files
         importlib.invalidate_caches()
+
+    def has(self, name: str) -> bool:
+        """Return whether a module is the sibling of some plugin file."""
+        return name.partition(".")[0] in self._folders
 
     def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
         """Find a plugin's sibling module; return None for any other module."""

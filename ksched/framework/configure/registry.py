@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError
-from ksched.framework.configure.plugin_modules import import_module, load_file
+from ksched.framework.configure.plugin_modules import import_module, imported_afresh, load_file
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
@@ -161,6 +161,7 @@ def find(
                 "path/to/file.py:Class",
             )
         try:
+            imported_afresh(point.module)
             cls = point.load()
         except Exception as error:
             raise InputError(
@@ -182,7 +183,7 @@ def load_class(reference: str, *, base: Path | None = None, where: str | None = 
     if target.endswith(SNAPSHOT):
         from ksched.framework.configure import snapshots  # most runs need no cloudpickle
 
-        return snapshots.load((base or Path()) / target, where)
+        return snapshots.load((base or Path()) / target, where, attribute)
     module = load_file(target, base, where) if target.endswith(".py") else import_module(target, where)
     cls = getattr(module, attribute, None)
     if not isinstance(cls, type):

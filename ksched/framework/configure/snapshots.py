@@ -2,7 +2,7 @@
 
 A snapshot is a cloudpickle file, referenced as ``path/Name-hash.pkl:Name``. Like a ``.py`` plugin it is code: loading
 it executes it. Its hash covers the object's code and every value that the code refers to, and is the same in every
-process, which the bytes of a pickle are not.
+process, which the bytes of a pickle are not. The plugins of one policy are in one file, so that they share variables.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import functools
 import hashlib
 import inspect
 import io
+import marshal
 import pickle
 import sys
 from collections.abc import Iterator
@@ -27,7 +28,9 @@ import cloudpickle
 from ksched._compat.deprecation import silenced
 from ksched.errors import InputError
 from ksched.framework.configure.loaded_modules import nested_code
+from ksched.framework.configure.plugin_modules import imported_afresh
 from ksched.framework.configure.plugin_sources import Read, source_digest
+from ksched.framework.configure.plugin_state import LoadedCode
 
 _PYTHON = "{}.{}".format(*sys.version_info)
 _LIBRARIES = frozenset({"site-packages", "dist-packages"})
@@ -51,7 +54,10 @@ class Identity(NamedTuple):
 
 
 def dump(plugin: object) -> tuple[str, bytes]:
-    """Return the hash and the file content of a snapshot. Raise InputError if the object cannot be pickled."""
+    """Return the hash and the file content of a snapshot of a plugin, or of a dict of several by name.
+
+    Raises InputError if it cannot be pickled.
+    """
     try:
         try:
             return _dump(plugin, packages=True)
@@ -60,7 +66,7 @@ def dump(plugin: object) -> tuple[str, bytes]:
     except Exception as error:
         raise InputError(
             f"cannot be copied for its runs: {type(error).__name__}: {error}",
-            where=getattr(plugin, "__name__", type(plugin).__name__),
+            where=", ".join(plugin) if type(plugin) is dict else getattr(plugin, "__name__", type(plugin).__name__),
             hint="pass a class, and create files, locks and connections in its __init__, not in global variables",
         ) from error
 
@@ -77,10 +83,14 @@ def _dump(plugin: object, *, packages: bool) -> tuple[str, bytes]:
     return digest, pickle.dumps((_PYTHON, digest, tuple(sorted(fingerprint.modules)), payload.getvalue()))
 
 
-def load(path: Path, where: str | None) -> type:
+def load(path: Path, where: str | None, name: str = "") -> type:
     """Load a snapshot as a class, whose ``__snapshot__`` is its Identity. Raise InputError on failure."""
     try:
-        return _load(path.resolve(strict=True))
+        path = path.resolve(strict=True)
+        if path not in _loaded or _loaded[path][1].is_spoiled():
+            _loaded[path] = _load(path)
+        classes = _loaded[path][0]
+        return classes[""] if "" in classes else classes[name]
     except Exception as error:
         raise InputError(
             f"cannot load the plugin snapshot {path}: {type(error).__name__}: {error}",
@@ -89,16 +99,37 @@ def load(path: Path, where: str | None) -> type:
         ) from error
 
 
-@functools.cache
-def _load(path: Path) -> type:
+_loaded: dict[Path, tuple[dict[str, type], LoadedCode]] = {}
+
+
+def _load(path: Path) -> tuple[dict[str, type], LoadedCode]:
     python, digest, modules, payload = pickle.loads(path.read_bytes())
     if python != _PYTHON:
         raise ValueError(f"it needs Python {python}")
     with silenced():
-        plugin = pickle.loads(payload)
+        content = pickle.loads(payload)
+    plugins = content if type(content) is dict else {"": content}
+    for module in modules:
+        if module in sys.modules:
+            imported_afresh(module)
+
+    def is_copied(module: str) -> bool:
+        return _by_value(module) or (module not in modules and _editable_file(module) is not None)
+
+    is_own = functools.cache(lambda module: module.partition(".")[0] != "ksched_plugins" and is_copied(module))
+    classes = {}
+    for name, plugin in plugins.items():
+        # What an instance has in common with its class or with other plugins must not be copied with it.
+        others = [type(plugin), *(other for other in plugins.values() if other is not plugin)]
+        shared = {} if isinstance(plugin, type) else LoadedCode(others, is_own).reached
+        classes[name] = _as_class(plugin, Identity(digest, modules), shared)
+    return classes, LoadedCode(plugins.values(), is_own)
+
+
+def _as_class(plugin: Any, identity: Identity, shared: dict[int, object]) -> type:
     cls = plugin if isinstance(plugin, type) else type(plugin)
     members: dict[str, Any] = {
-        "__snapshot__": Identity(digest, modules),
+        "__snapshot__": identity,
         "__doc__": cls.__doc__,
         "__module__": cls.__module__,
     }
@@ -106,12 +137,15 @@ def _load(path: Path) -> type:
         members["__new__"] = lambda _, *args, **kwargs: cls(*args, **kwargs)
         members["__signature__"] = inspect.signature(cls)
     else:  # every run starts from its own copy of the instance, which has its arguments already
-        members |= {"__new__": lambda _: copy.deepcopy(plugin), "Args": None, "name": getattr(plugin, "name", None)}
+        members["__new__"] = lambda _: copy.deepcopy(plugin, dict(shared))
+        members |= {"Args": None, "name": getattr(plugin, "name", None)}
     return type(cls.__name__, (cls,), members)
 
 
 class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def reducer_override(self, obj: Any) -> Any:
+        if isinstance(obj, CodeType):  # cloudpickle may drop the name of its file, which errors have to show
+            return marshal.loads, (marshal.dumps(obj),)
         if isinstance(obj, functools.cached_property):
             return functools.cached_property, (obj.func,), {"attrname": obj.attrname}
         if isinstance(obj, _CACHED_FUNCTION) and _by_value(obj.__module__):

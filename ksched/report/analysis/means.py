@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from copy import copy
 from statistics import fmean
 from typing import NamedTuple
 
@@ -38,6 +39,12 @@ class Values:
         self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
         self._meters: dict[tuple[str, str], WorkMeter] = {}
+
+    def with_metrics(self, metrics: Iterable[Metric]) -> Values:
+        """Return a view that measures these metrics from now on. Without any, it can be pickled."""
+        view = copy(self)
+        view._metrics = list(metrics)
+        return view
 
     def add(self, grid: Grid, *, per_window: Iterable[Metric] = (), work: bool = True) -> None:
         """Measure the runs of a grid, with or without their ``work``. Raise PluginError if a metric fails."""
