@@ -17,8 +17,7 @@ import zlib
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
-from itertools import chain, islice, pairwise
+from itertools import chain, islice
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple
 
@@ -26,6 +25,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common import aligned_text
 from ksched.errors import InputError, nearest
 
 if TYPE_CHECKING:
@@ -123,9 +123,13 @@ def read_lines(
     """Read decoded lines like :func:`read_text`. Without ``required`` columns, they may be aligned with spaces."""
     head = list(islice(lines, HEADER_WITHIN))
     separator, above = _layout(head, [column_key(name) for name in required] or usual, exact=bool(required))
-    if not required and (aligned := _aligned_layout(head, usual)):
-        separator, (split, above) = "\t", aligned
-        head, lines = [], (_quoted(split(line)) for line in chain(head, lines))
+
+    def is_known(name: str) -> bool:
+        return column_key(name) in usual
+
+    if not required and (aligned := aligned_text.find_header(head, is_known, SEPARATORS)) is not None:
+        separator, above = "\t", aligned
+        head, lines = [""] * above, map(_quoted, aligned_text.split_lines([*head[above:], *lines], is_known))
     text: Iterator[str] = chain(head, lines, [END])
     reader = _reader(text, separator)
     for _ in range(above):
@@ -176,26 +180,6 @@ def _rows(
     except csv.Error:
         pass  # the cell is larger than csv allows, because it goes on to the end of the file
     raise InputError("a quote is opened and not closed", where=f"{path}:{line}")
-
-
-def _aligned_layout(head: Sequence[str], known: Collection[str]) -> tuple[Callable[[str], list[str]], int] | None:
-    """Detect columns under a ruler of dashes, or separated by spaces. Return a line splitter and the header's index."""
-    for above, (line, below) in enumerate(pairwise(head)):
-        if any(len(cells := line.split(mark)) > 1 and known_columns(cells, known) for mark in SEPARATORS):
-            return None
-        if re.fullmatch(r"\s*-+( +-+)+\s*", below):
-            spans = list(pairwise([*(dashes.start() for dashes in re.finditer("-+", below)), None]))
-            return partial(_slices, spans), above
-        words = line.split()
-        delimited = any(known_columns(row.split(mark), known) > 1 for row in head for mark in SEPARATORS)
-        if known_columns(words, known) > 1 and not delimited:
-            # sinfo's last column is free text.
-            return partial(str.split, maxsplit=len(words) - 1 if words[-1] == "REASON" else -1), above
-    return None
-
-
-def _slices(spans: Sequence[tuple[int | None, int | None]], line: str) -> list[str]:
-    return [line[start:end] for start, end in spans]
 
 
 def _quoted(cells: Iterable[str]) -> str:
