@@ -32,7 +32,7 @@ NODES = "nodes."
 
 @app.command("import")
 def import_trace(
-    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="Job table: CSV, Parquet, Excel or sacct output.")],
+    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="CSV, Parquet, Excel, sacct output or accounting log.")],
     nodes: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
     ] = None,
@@ -68,10 +68,11 @@ def import_trace(
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
     force: Force = False,
 ) -> None:
-    """Import a table of jobs, or Slurm accounting data, as a trace.
+    """Import a table of jobs, or the accounting data of a batch system, as a trace.
 
     Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN.
     """
+    from ksched.cli.import_summary import print_summary
     from ksched.traces import from_jobs, write_trace
 
     columns, node_columns = _pairs("--column", column)
@@ -93,8 +94,11 @@ def import_trace(
         drop_faulty=drop_faulty,
     )
     folder = output or Path(trace.name)
+    if output is None and folder.resolve() == jobs.resolve():  # logs often have no suffix
+        folder = Path(f"{trace.name}-trace")
     manifest = write_trace(trace, folder, force=force)
     print_import_notes(manifest)
+    print_summary(trace)
     Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
 
 
@@ -113,7 +117,7 @@ def print_import_notes(manifest: Manifest) -> None:
         for meaning, column in manifest.columns.items():
             table.add_row(meaning, column)
         console.print(table)
-    for note in manifest.import_notes():
+    for note in manifest.import_notes(first_ignored=True):
         console.print(note, soft_wrap=True)
 
 

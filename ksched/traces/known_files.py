@@ -1,4 +1,4 @@
-"""Recognize files that were given to the wrong command, and name the right one."""
+"""Recognize kinds of files by their beginning, and name the right command for one that was given to another."""
 
 from __future__ import annotations
 
@@ -13,6 +13,14 @@ from ksched.traces.trace import MANIFEST
 SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
 _TO_CSV = "ksched does not read it; convert it to CSV with the columns job, submit, start, end, nodes, cpu, memory, gpu"
 _NUMBER = r"-?[\d.]+"
+_IMPORT = "run: ksched traces import FILE"
+_PBS_RECORD = r"\d\d/\d\d/\d{4} [\d:.]{8,};[A-Za-z];[^;\n]*;"
+
+PBS_LOG = "a PBS or Torque accounting log"
+GRID_ENGINE_LOG = "a Grid Engine accounting file"
+QACCT = "the output of Grid Engine's qacct -j"
+CONDOR_LONG = "an HTCondor job history"
+CONDOR_JSON = "an HTCondor job history in JSON"
 
 
 class _Kind(NamedTuple):
@@ -29,11 +37,14 @@ def _convert(name: str) -> str:
 
 
 _KINDS = (
-    _Kind("a PBS or Torque accounting log", r"^\d\d/\d\d/\d{4} [\d:]{8};[A-Za-z];[^;]*;[^;]*=", _TO_CSV),
+    _Kind(PBS_LOG, rf"\A\s*{_PBS_RECORD}|^{_PBS_RECORD}(user|queue)=", _IMPORT, ("jobs",)),
+    _Kind(GRID_ENGINE_LOG, r"^[\w.-]+(:[^:\n]*){4}:\d+:[^:\n]*:-?\d+:\d{10,16}(:\d+){4}:", _IMPORT, ("jobs",)),
+    _Kind(QACCT, r"^qname\s.*\n(.*\n){0,20}jobnumber\s+\d", _IMPORT, ("jobs",)),
+    _Kind(CONDOR_LONG, r"^(ClusterId|QDate|CompletionDate) = \d", _IMPORT, ("jobs",)),
+    _Kind(CONDOR_JSON, r'\A[\s\[]*\{(?s:.*)"(ClusterId|QDate|CompletionDate)"\s*:', _IMPORT, ("jobs",)),
     _Kind("the output of PBS qstat", r"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)", _TO_CSV),
     _Kind("an LSF log (lsb.acct or lsb.events)", r'^"(JOB_[A-Z_2]+|MBD_START)" +"\d', _TO_CSV),
     _Kind("the output of LSF bjobs or bacct", r"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,", _TO_CSV),
-    _Kind("a Grid Engine accounting file", r"^[\w.-]+(:[^:\n]*){4}:\d+:[^:\n]*:-?\d+(:\d{10,13}){3}:", _TO_CSV),
     _Kind(
         "a log in the Standard Workload Format (SWF)",
         rf"\A(;.*\n|\s*\n)*[ \t]*\d+([ \t]+{_NUMBER}){{17}}|^; *Max(Jobs|Nodes|Procs):",
@@ -45,7 +56,7 @@ _KINDS = (
     _Kind(
         "Slurm sacct output",
         r"(?i)\A(?=.*\bJobID(Raw)?\b)(?=.*\b(AllocTRES|ReqTRES|AllocCPUS|NNodes|Elapsed)\b)",
-        "run: ksched traces import FILE",
+        _IMPORT,
         ("jobs",),
     ),
     _Kind(
@@ -87,6 +98,12 @@ def refuse_known_file(path: Path, expected: str) -> None:
 def is_cluster_dump(path: Path) -> bool:
     """Return whether this is a file of Kubernetes objects, as kubectl and ``ksched snapshot`` write it."""
     return path.is_file() and (kind := _kind_of(path)) is not None and kind.read_as[:1] == ("kubectl",)
+
+
+def title_of(path: Path) -> str | None:
+    """Return the title of a file's kind, such as :data:`PBS_LOG`; None if it is of no known kind."""
+    kind = _kind_of(path)
+    return kind.title if kind else None
 
 
 def _kind_of(path: Path) -> _Kind | None:

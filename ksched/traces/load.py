@@ -89,9 +89,13 @@ def missing_requests(trace: Trace) -> dict[str, tuple[int, str]]:
     """Find pods without cpu or memory, as column -> (count, message). Skip a resource that the nodes lack too."""
     pods = trace.pods
     is_known = valid(pods, "containers")  # a Kubernetes pod may request nothing
-    missing = {name: int((~valid(pods, name) & ~is_known).sum()) for name in ("cpu_milli", "memory_b")}
+    wording = {
+        "cpu_milli": f"CPU request{trace.manifest.in_source('cpu')}",
+        "memory_b": f"memory request{trace.manifest.in_source('memory')}",
+    }
+    missing = {name: int((~valid(pods, name) & ~is_known).sum()) for name in wording}
     return {
-        name: (count, f"{count:,} of {pods.num_rows:,} pods have no {name}: replayed as 0")
+        name: (count, f"{count:,} of {pods.num_rows:,} pods have no {wording[name]}: replayed as 0")
         for name, count in missing.items()
         if count and (count < pods.num_rows or valid(trace.nodes, name).any())
     }

@@ -53,6 +53,8 @@ class Rows:
     """Each inference, with the columns it applies to. Shared with the tables derived from this one."""
     conflicting: frozenset[str] = frozenset()
     """The keys of duplicate columns with different values. Reading one is an error."""
+    parts: tuple[tuple[int, str], ...] = ()
+    """For rows from several files: the number of lines before each file, and its path."""
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -62,7 +64,10 @@ class Rows:
 
     def place(self, row: int) -> str:
         """Return ``file:line`` of a row, or its number."""
-        return f"{self.where}, row {row + 1}" if self.lines is None else f"{self.where}:{self.lines[row]}"
+        if self.lines is None:
+            return f"{self.where}, row {row + 1}"
+        above, path = max((part for part in self.parts if part[0] < self.lines[row]), default=(0, self.where))
+        return f"{path}:{self.lines[row] - above}"
 
     def written(self, row: int, name: str) -> str:
         """Return the original text of a cell."""

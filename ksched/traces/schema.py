@@ -7,6 +7,7 @@ trace's zero, cpu is in millicores and memory in bytes. Null means unknown; ther
 from __future__ import annotations
 
 import enum
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
@@ -411,6 +412,10 @@ REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 PROPOSED_NODES = "nodes: none given, proposed"
 """The start of the entry in ``Manifest.changes`` of a trace whose nodes are not the real ones."""
 
+IGNORED_COLUMNS = ", ignored columns: "
+"""Separates a table's name from its unread columns in an entry of ``Manifest.notes``."""
+_MOST_IGNORED = 10
+
 WARNING = "warning: "
 """The start of an entry in ``Manifest.notes`` that reports a likely error."""
 POD_FIELD_WARNING = f"{WARNING}in imported pods, "
@@ -477,11 +482,36 @@ class Manifest(Options):
     rows: dict[str, int] = Field(default_factory=dict, description="Rows per table.")
     content_hash: str | None = Field(default=None, description="sha256 of the tables in canonical form.")
 
-    def import_notes(self) -> tuple[str, ...]:
-        """List what the import inferred, changed, left out or did not understand, a line each."""
+    def import_notes(self, *, first_ignored: bool = False) -> tuple[str, ...]:
+        """List what the import inferred, changed, left out or did not understand, a line each.
+
+        A long list of ignored columns is only counted, or cut short with ``first_ignored``.
+        """
         return (
-            *self.notes,
+            *(_shortened(note, first_ignored) for note in self.notes),
             *(f"{reason} ({count:,} rows)" if count > 1 else reason for reason, count in self.changes.items() if count),
             *(f"left out: {nouns.count(n, 'row', ',')} of the source, {reason}" for reason, n in self.drops.items()),
-            *(f"not understood: {value} in {nouns.count(n, 'row', ',')}" for value, n in self.unknown_values.items()),
+            *(f"not understood: {text} in {nouns.count(n, 'row', ',')}" for text, n in self.unknown_by_column()),
         )
+
+    def unknown_by_column(self) -> list[tuple[str, int]]:
+        """Summarize ``unknown_values``: each column's name with its most frequent values, and its number of rows."""
+        columns: dict[str, dict[str, int]] = {}
+        for entry, count in sorted(self.unknown_values.items(), key=lambda item: -item[1]):
+            column, _, value = entry.rpartition(" ")
+            columns.setdefault(column, {})[value] = count
+        return [(f"{name} {nouns.first_of([*rows], 5)}".lstrip(), sum(rows.values())) for name, rows in columns.items()]
+
+    def in_source(self, field: str) -> str:
+        """Return `` (column NAME)`` for a field of ``columns``, to append to a message; empty if it has no column."""
+        column = re.sub(r" in (\S+|the units of its cells)$", "", self.columns.get(field, ""))
+        return column and f" (column {column})"
+
+
+def _shortened(note: str, first_ignored: bool) -> str:
+    table, _, listed = note.partition(IGNORED_COLUMNS)
+    if len(names := listed.split(", ")) <= _MOST_IGNORED:
+        return note
+    if first_ignored:
+        return f"{table}{IGNORED_COLUMNS}{nouns.first_of(names, _MOST_IGNORED)} (all are in manifest.json)"
+    return f"{table}: {len(names):,} ignored columns"

@@ -80,7 +80,7 @@ class Trace:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What its import inferred, changed or dropped, as ``ksched traces import`` prints it."""
+        """What its import inferred, changed or dropped. Long lists of ignored columns are only counted."""
         return self.manifest.import_notes()
 
     @property

@@ -21,6 +21,7 @@ from ksched.traces.trace import Array, Trace, column, valid
 TAIL_SHARE = 0.5
 GAP_SHARE = 0.05
 HOUR_US = 3600 * 10**6
+TIMES = {"t_submit": "submission", "t_eligible": "release", "t_sched": "placement", "t_start": "start", "t_end": "end"}
 
 
 def duplicates(trace: Trace) -> Iterator[Finding]:
@@ -75,21 +76,23 @@ def quality(trace: Trace) -> Iterator[Finding]:
             yield Finding("quality", "info", text, {"bit": quality.value, "pods": count})
     for reason, count in trace.manifest.drops.items():
         yield Finding("dropped", "info", f"the importer dropped {nouns.count(count, 'row')}: {reason}", {"rows": count})
-    for value, count in trace.manifest.unknown_values.items():
+    for value, count in trace.manifest.unknown_by_column():
         text = f"the importer does not recognize {value}, found in {nouns.count(count, 'row')} of the source"
         yield Finding("unknown-value", "warning", text, {"rows": count})
 
 
 def inversions(trace: Trace) -> Iterator[Finding]:
     pods = trace.pods
-    steps = [name for name in ("t_submit", "t_eligible", "t_sched", "t_start", "t_end") if valid(pods, name).any()]
+    steps = [name for name in TIMES if valid(pods, name).any()]
+    called = {name: f"the {word}{trace.manifest.in_source(name.removeprefix('t_'))}" for name, word in TIMES.items()}
     for i, late in enumerate(steps):
         for early in steps[:i]:
             both = valid(pods, early) & valid(pods, late)
             bad = both & (column(pods, late) < column(pods, early))
             if bad.any():
                 row = int(np.argmax(bad))
-                text = f"{late} is before {early} in {int(bad.sum())} pods, the first in {pod_row(trace, row)}"
+                text = f"{called[late]} is before {called[early]} in {int(bad.sum())} pods"
+                text += f", the first in {pod_row(trace, row)}"
                 text += _cause(column(pods, early)[bad], column(pods, late)[bad])
                 yield Finding("time-inversion", "error", text, {"pods": int(bad.sum()), "row": row + 1})
 
@@ -126,7 +129,9 @@ def zero_durations(trace: Trace) -> Iterator[Finding]:
     unknown = ~valid(pods, "run_us") & valid(pods, "t_end")
     never = unknown & ~valid(pods, "t_sched") & (column(pods, "end_state", EndState.FINISH) == EndState.PENDING)
     if never.any():
-        text = f"{int(never.sum())} pods never ran in the source: their run time is unknown, they leave at t_end"
+        text = (
+            f"{int(never.sum())} pods never ran in the source: their run time is unknown, they leave at their end time"
+        )
         yield Finding("never-ran", "info", text, {"pods": int(never.sum())})
 
 

@@ -41,6 +41,23 @@ UNIX_S = 1e8
 _UNIX_UNITS = ((1e17, "ns"), (1e14, "us"), (1e11, "ms"))
 _DATE = r"\d[-/:]\d+[-/:]\d|\d\.\d\d?\.\d|\d{4}-\d\d|\d[ /-]\pL{3,}[ /-]\d|\pL{3} +\d\d?,? \d"
 _DAY_MONTH = r"^(\d{1,2})[./-](\d{1,2})[./-](\d{4})"
+_MONTHS, _WEEKDAYS = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", "mon|tue|wed|thu|fri|sat|sun"
+_MONTH_NAME = rf"(?i)\b({_MONTHS})"
+_LONG_NAME = rf"(?i)\b({_MONTHS}|{_WEEKDAYS})[a-z]*"
+_DATE_PARTS = (
+    (r"(?<=:\d\d)( ?)(z\b|[+-]\d\d:?\d\d\b)", r"\1%z"),
+    (r"\d\d?:(?=[\d:.]+ ?[ap]m\b)", "%I:"),
+    (r"(?<![:\d])\d\d?:", "%H:"),
+    (r":\d\d:\d\d\.\d+", ":%M:%S.%f"),
+    (r":\d\d:\d\d", ":%M:%S"),
+    (r":\d\d", ":%M"),
+    (r"[ap]m\b", "%p"),
+    (r"\b\d{4}\b", "%Y"),
+    (r"\b\d\d?\b", "%d"),
+    (_MONTHS, "%b"),
+    (_WEEKDAYS, "%a"),
+)
+"""The parts of a date with a named month, and their directives, in the order of replacement."""
 _OFFSET = r":\d\d(\.\d+)? ?(Z|[+-]\d\d(:?\d\d)?)$"
 _COMPACT = {14: "%Y%m%d%H%M%S", 12: "%Y%m%d%H%M", 8: "%Y%m%d"}
 _EXCEL_1970, _EXCEL_2000, _EXCEL_2050 = 25569, 36526, 54789
@@ -276,6 +293,9 @@ class Clock:
         text = pc.if_else(matches(text, r"^0$|^0000-00-00"), None, text)
         if form is None:
             text = pc.replace_substring(text, " UTC", "Z")
+        if form is None and matches(text, _MONTH_NAME).any():
+            text = pc.replace_substring_regex(pc.replace_substring_regex(text, _LONG_NAME, r"\1"), " +", " ")
+            form = _named_month(text.drop_null()[0].as_py())
         form = form or _day_month(rows, column, text) or "ISO8601"
         present = np.asarray(text.is_valid())
         zoned = present if "%z" in form.lower() else matches(text, _OFFSET)
@@ -302,6 +322,13 @@ class Clock:
             stamps = stamps.dt.tz_convert("UTC").dt.tz_localize(None)
         present = stamps.notna().to_numpy()
         return np.where(present, stamps.to_numpy("datetime64[us]").astype(np.int64), 0), present
+
+
+def _named_month(sample: str) -> str | None:
+    """Infer the format of dates such as 14 Mar 2026; None unless four digits tell the year from the day."""
+    for pattern, directive in _DATE_PARTS:
+        sample = re.sub(pattern, directive, sample, flags=re.IGNORECASE)
+    return sample if all(sample.count(part) == 1 for part in ("%Y", "%b", "%d")) else None
 
 
 def _day_month(rows: Rows, column: str, text: pa.Array) -> str | None:

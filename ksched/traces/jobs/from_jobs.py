@@ -22,7 +22,7 @@ from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, rival_columns, usual_names
 from ksched.traces.rows import Rows
-from ksched.traces.schema import PROPOSED_NODES, WARNING, Manifest
+from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manifest
 from ksched.traces.trace import Array, Trace
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
@@ -56,8 +56,8 @@ def from_jobs(
     The manifest records how each column was read (``columns``, ``notes``) and which rows were changed or dropped.
 
     Args:
-        jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file.
-            A column named like ``example.com/fpga`` is an extended resource.
+        jobs: A data frame, Arrow table, list of records, or the path of a CSV, Parquet, Excel or ``sacct`` file,
+            or of a PBS, Grid Engine or HTCondor log. A column named like ``example.com/fpga`` is an extended resource.
         nodes: The same, or ``sinfo`` output. By default, identical nodes that the jobs nearly fill.
         name: The trace's name; by default the file's.
         columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
@@ -183,7 +183,7 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     used = table.consumed | set(map(column_key, [*(one.column for one in taken.values()), *resource_columns(rows)]))
     ignored = [key for key in rows.names if key and key not in used]
     if ignored:
-        yield f"{subject}, ignored columns: {', '.join(rows.names[key] for key in ignored)}"
+        yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
     for name, words in _REQUEST_WORDS.items():
         option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
         if name in table.columns or table.consumed:
@@ -226,16 +226,22 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
     gpu = np.nan_to_num(jobs.gpu)
     memory = nodes["memory_b"].fill_null(0).to_numpy() if "memory_b" in nodes.column_names else np.zeros(len(nodes))
     cpu = nodes["cpu_milli"].to_numpy()
+    from_median = abs(jobs.submit - np.median(jobs.submit))
+
+    def source(name: str) -> str:
+        return f" ({jobs.taken[name].column})" if name in jobs.taken else ""
+
     job_problems = {
-        f"run for more than a year (up to {jobs.run.max() / _YEAR_US:.1f} years)": jobs.run > _YEAR_US,
-        "waited for more than a year": jobs.started & (jobs.start - jobs.submit > _YEAR_US),
-        "are submitted over 10 years from the median": abs(jobs.submit - np.median(jobs.submit)) > 10 * _YEAR_US,
+        f"run for more than a year{source('run')}, up to {jobs.run.max() / _YEAR_US:.1f} years": jobs.run > _YEAR_US,
+        f"waited for more than a year{source('start')}": jobs.started & (jobs.start - jobs.submit > _YEAR_US),
+        f"are submitted over 10 years from the median{source('submit')}": from_median > 10 * _YEAR_US,
         "request no CPU, memory or GPU": ~((jobs.cpu > 0) | (jobs.memory > 0) | (gpu > 0)),
-        "request less than 1 MiB or more than 64 TiB": (jobs.memory > 0) & (jobs.memory < 2**20)
+        f"request less than 1 MiB or more than 64 TiB{source('memory')}": (jobs.memory > 0) & (jobs.memory < 2**20)
         | (jobs.memory > 2**46),
-        "request more CPU per pod than any node has": jobs.cpu > cpu.max(initial=0),
-        "request more memory per pod than any node has": jobs.memory > memory.max(initial=0),
-        "request more GPUs per pod than any node has": gpu > nodes["gpu_count"].to_numpy().max(initial=0),
+        f"request more CPU per pod than any node has{source('cpu')}": jobs.cpu > cpu.max(initial=0),
+        f"request more memory per pod than any node has{source('memory')}": jobs.memory > memory.max(initial=0),
+        f"request more GPUs per pod than any node has{source('gpu')}": gpu
+        > nodes["gpu_count"].to_numpy().max(initial=0),
     }
     for problem, rows in job_problems.items():
         yield from _warning(jobs, rows, problem)

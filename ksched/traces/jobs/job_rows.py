@@ -17,6 +17,7 @@ from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
 from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
+from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.usual_columns import STATES, UNITS, YES, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
@@ -39,7 +40,7 @@ class _Dropped(Exception):
 def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
     """Convert the rows; with ``drop_faulty``, without the invalid ones. ``how`` is passed to :class:`JobRows`."""
     if clock.strict:
-        rows = consistency.without_placeholders(rows, taken)
+        rows = decoded(consistency.without_placeholders(rows, taken), taken)
         if clock.time_format is None:
             taken = taken | consistency.time_units(rows, taken)
     while True:
@@ -193,7 +194,7 @@ class JobRows:
         if wrong.any():
             row, column = int(np.argmax(wrong)), self.taken[name].column
             error = self.rows.fault(row, column, f"{self.rows.written(row, column)} {text}".strip(), hint)
-            raise _Dropped(wrong, f"{name} {text.partition(':')[0]}", error)
+            raise _Dropped(wrong, f"{column if self.clock.strict else name} {text.partition(':')[0]}", error)
 
     # ------------------------------------------------------------------------------------------------- times
 

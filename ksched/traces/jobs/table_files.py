@@ -1,4 +1,4 @@
-"""Read data frames, Arrow tables, records, and CSV, Parquet or Excel files as rows.
+"""Read data frames, Arrow tables, records, CSV, Parquet or Excel files and accounting logs as rows.
 
 No column of a table in memory fails: one that Arrow cannot hold becomes text.
 """
@@ -9,7 +9,8 @@ import csv
 import io
 import os
 import re
-from collections.abc import Collection, Iterable, Mapping
+import struct
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -23,6 +24,7 @@ import pyarrow.parquet as pq
 
 from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_columns, opened, read_lines, read_text
 from ksched.errors import InputError
+from ksched.traces.jobs.batch_logs import read_log
 from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
 from ksched.traces.known_files import refuse_known_file
 from ksched.traces.rows import Rows, cell_text, file_rows
@@ -68,6 +70,8 @@ def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) 
     if not path.exists():
         raise InputError("there is no such file", where=str(path))
     refuse_known_file(path, expected=called)
+    if called == "jobs" and (log := read_log(path)) is not None:
+        return log
     if path.is_dir():
         raise InputError("is a folder, expected a file with a table", where=str(path))
     with opened(path) as file:
@@ -119,9 +123,22 @@ def _parquet(path: Path) -> Rows:
     try:
         with pq.ParquetFile(path) as file:
             table = file.read()
+            intervals = {
+                column.path for column in file.schema if "INTERVAL" in (column.converted_type, column.logical_type.type)
+            }
     except (pa.ArrowException, OSError) as error:
         raise InputError(f"not a complete Parquet file: {str(error).splitlines()[0]}", where=str(path)) from None
-    return _rows(columns_of(table, str(path)), str(path), SourceFile.of(path))
+    columns = [
+        (name, _parquet_intervals(cells) if name in intervals else cells)
+        for name, cells in columns_of(table, str(path))
+    ]
+    return _rows(columns, str(path), SourceFile.of(path))
+
+
+def _parquet_intervals(cells: pa.ChunkedArray) -> pa.Array:
+    """Decode the months, days and milliseconds that DuckDB writes, which Arrow reads as bytes."""
+    parts = (cell and struct.unpack("<3I", cell) for cell in cells.to_pylist())
+    return _durations([one and (one[0], one[1], one[2] * 1_000_000) for one in parts])
 
 
 def _rows(given: Columns, where: str, source: SourceFile | None) -> Rows:
@@ -213,13 +230,23 @@ def _text(values: Iterable[Any]) -> pa.Array:
     return pa.array([cell_text(value) for value in values], pa.utf8())
 
 
+def _durations(intervals: Sequence[tuple[int, int, int] | None]) -> pa.Array:
+    """Convert (months, days, nanoseconds). Months have no fixed length, so they become text that no reader accepts."""
+    if any(interval and interval[0] for interval in intervals):
+        return _text(one and f"{one[0]} months " * bool(one[0]) + f"{one[1]}d{one[2]}ns" for one in intervals)
+    microseconds = [one and one[1] * 86_400_000_000 + one[2] // 1000 for one in intervals]
+    return pa.array(microseconds, pa.duration("us"))
+
+
 def plain(cells: pa.Array | pa.ChunkedArray) -> pa.Array:
-    """Combine chunks, decode dictionaries and periods, and cast text to utf8."""
+    """Combine chunks, decode dictionaries, periods and intervals, and cast text to utf8."""
     if getattr(cells.type, "extension_name", None) == "pandas.period":
         return _of_series(pd.Series(pd.PeriodDtype(cells.type.freq).__from_arrow__(cells)))  # type: ignore[attr-defined]
     array = cells.combine_chunks() if isinstance(cells, pa.ChunkedArray) else cells
     if pa.types.is_dictionary(array.type):
         array = plain(array.dictionary).take(array.indices)
+    if pa.types.is_interval(array.type):
+        return _durations(array.to_pylist())
     if pa.types.is_null(array.type) or pa.types.is_large_string(array.type) or pa.types.is_string_view(array.type):
         array = array.cast(pa.utf8())
     return array

@@ -117,14 +117,15 @@ JOB_COLUMNS = (
     _meaning("app", "text", "application; shared by recurring jobs", "application app_name "
              "executable logical_name"),
     _meaning("model", "text", "program or network that runs", "model_name"),
-    _meaning("priority", "number", "higher goes first", "prio priority_value"),
+    _meaning("priority", "number", "higher goes first; or words such as low and high", "prio priority_value"),
     _meaning("preemptible", "text", "whether it may be preempted: yes or no", "spot"),
     _meaning("max_per_node", "number", "maximum number of its pods per node", "max_instance_per_node"),
     _meaning("deadline", "time", "its deadline", "due due_date"),
     _meaning("time_limit", "duration", "the user's own estimate or limit of the run time", "timelimit walltime "
              "wall_time requested_time req_time requested_runtime estimated_runtime estimate wallclock_req "
              "resource_list.walltime"),
-    _meaning("state", "text", "how it ended", "status end_state final_state exit_status phase job_state"),
+    _meaning("state", "text", "how it ended: a word or an exit code", "status end_state final_state phase job_state "
+             "exit_status exit_code return_code"),
     _meaning("after", "text", "jobs that must end first, with | or ; between them", "depends_on dependencies deps "
              "dependency preceding_job"),
     _meaning("think_time", "duration", "how long after the end of those jobs it is submitted at the earliest"),

@@ -196,7 +196,7 @@ def test_faulty_rows_can_be_left_out_and_are_counted() -> None:
     jobs = {"job": list("abcd"), "start": [5, 9, 0, 7], "end": [6, 8, 4, 3], "gpus": [1, 1, 1.5, 2]}
     made = from_jobs(jobs, drop_faulty=True)
     assert made.workloads.column("name").to_pylist() == ["a"]
-    assert made.manifest.drops == {"end is before the start": 2, "gpu is not a valid number of GPUs": 1}
+    assert made.manifest.drops == {"end is before the start": 2, "gpus is not a valid number of GPUs": 1}
 
 
 def test_attempts_end_as_the_last_one_did_and_times_come_in_order_where_clocks_go_back() -> None:

@@ -69,7 +69,7 @@ def test_sacct_and_sinfo(tmp_path, text):
         (fixed_width(SACCT, 20), SINFO, "AllocTRES"),
         (SACCT, SINFO.replace("128", "128+"), "sinfo -N"),
         (SACCT, SINFO.replace("08-09", "1-999999999"), "1,000,000"),
-        ("03/02/2026 09:00:00;E;1.head;user=a queue=b\n", SINFO, "PBS"),
+        ("Job Id: 1.head\n    Job_Name = a\n", SINFO, "PBS"),
         ('# log\n"JOB_FINISH" "10.1" 1772442000 1\n', SINFO, "LSF"),
         (SACCT, "name,cpu,taints\na,1,team=x\n", "NoSchedule"),
         ("submit,priority\n0,1500000000\n", SINFO, "--column priority="),
@@ -120,12 +120,6 @@ def test_a_plain_table_may_share_column_names_with_sacct(shared):
 def test_a_slurm_memory_request_of_zero_is_reported():
     trace = from_jobs({"JobID": [1, 2], "Submit": 0, "NCPUS": 4, "ReqMem": ["0n", "0.5Gn"]})
     assert any("ReqMem" in note and "1 of 2" in note for note in trace.manifest.notes)
-
-
-@pytest.mark.parametrize("date", ["2 Mar 2026 09:00", "02-Mar-26", "March 2, 2026"])
-def test_month_names_need_a_time_format(date):
-    with pytest.raises(InputError, match="--time-format"):
-        from_jobs({"submit": [date]})
 
 
 def test_one_workbook_holds_jobs_and_nodes(tmp_path):

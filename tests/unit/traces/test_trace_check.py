@@ -51,7 +51,7 @@ def test_pods_without_a_value_for_cpu_or_memory_are_counted() -> None:
         for f in check(trace([{}], [{}, {"cpu_milli": None}, {"memory_b": None}, {"memory_b": None}]))
         if f.code == "missing-request" and f.severity == "warning"
     ]
-    assert missing == [Mentions("1 of 4", "cpu_milli", "0"), Mentions("2 of 4", "memory_b", "0")]
+    assert missing == [Mentions("1 of 4", "CPU request", "0"), Mentions("2 of 4", "memory request", "0")]
 
 
 BIG, SMALL = {"gpu_count": 8, "cpu_milli": 64000.0}, {"gpu_count": 2, "cpu_milli": 64000.0, "count": 10}
