@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -13,6 +12,8 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.advice import doubts, suggestions
+from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows, job_rows
@@ -26,11 +27,7 @@ from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manif
 from ksched.traces.trace import Array, Trace
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
-_REQUEST_WORDS = {
-    "cpu": "cpu|core|proc(essor)?s",
-    "memory": "mem(?!b)",
-    "gpu": r"((?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z]))(?!.*(type|model|mem|util|spec))",
-}
+_REQUESTS = ("cpu", "memory", "gpu")
 
 
 def from_jobs(
@@ -88,13 +85,15 @@ def from_jobs(
     if decimal not in (None, "point", "comma"):
         raise InputError(f"unknown decimal mark {decimal!r}", hint="use point or comma")
     infer = "importer" not in (manifest or {})  # the reader of a published format knows its columns
-    rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS, called="jobs", decimal=decimal)
+    rows = rows_of(jobs, usual_names(JOB_COLUMNS) | SACCT_FIELDS | system_columns(), called="jobs", decimal=decimal)
     table = InputTable(rows.without_labelled_totals(), dict(columns or {}), dict(units or {}))
     del jobs, rows  # free the source of large tables
     if slurm := infer and is_sacct(table.rows):
         table.rows.notes["read as Slurm sacct output; a job is a gang of one pod per node, sharing its resources"] = []
         translate_sacct(table)
-    elif infer and {"job", "task"}.isdisjoint(table.columns) and _lists_tasks(table.rows):
+    elif (
+        infer and not translate_system(table) and {"job", "task"}.isdisjoint(table.columns) and _lists_tasks(table.rows)
+    ):
         table.select("job", "task_id")
         table.select("app", "app", "name")
     rows = table.rows
@@ -112,7 +111,7 @@ def from_jobs(
         taken,
         clock,
         gangs=gangs or slurm,
-        totals={*([totals] if isinstance(totals, str) else totals), *table.totals},
+        totals={*([totals] if isinstance(totals, str) else totals), *(table.totals if slurm or not totals else ())},
         chosen=table.columns,
         largest=largest_node(listed.rows, node_taken) if listed and infer else {},
         drop_faulty=drop_faulty,
@@ -131,6 +130,7 @@ def from_jobs(
     fit.divide_unevenly()
     tables = {"nodes": machines, **tables_of(work, machines, preempt=preempt)}
     notes = [*column_notes("jobs", table, taken), *notes, *implausible(work, machines)] if infer else []
+    notes += doubts(work, table.units) if infer else ()
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {
         "name": name or (Path(rows.where).name.split(".")[0] if rows.source else "jobs"),
@@ -184,14 +184,14 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     ignored = [key for key in rows.names if key and key not in used]
     if ignored:
         yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
-    for name, words in _REQUEST_WORDS.items():
-        option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
-        if name in table.columns or table.consumed:
-            continue
-        if name in taken and (rivals := rival_columns(rows, taken[name].meaning, ignored)):
+    if table.consumed:  # a known system, whose columns are all understood
+        return
+    for name in (name for name in _REQUESTS if name in taken and name not in table.columns):
+        if rivals := rival_columns(rows, taken[name].meaning, ignored):
+            option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
             yield f"{WARNING}{subject}: {name} is read from {taken[name].column}; for the other, {option}={rivals[0]}"
-        elif name not in taken and (similar := [rows.names[key] for key in ignored if re.search(words, key)]):
-            yield f"{WARNING}{subject}: no column is read as {name}; if {similar[0]} is, give {option}={similar[0]}"
+    wanted = [*_REQUESTS, *(["run"] if subject == "jobs" and "end" not in taken else [])]
+    yield from suggestions(subject, rows, (name for name in wanted if name not in {*taken, *table.columns}), ignored)
 
 
 def node_notes(table: InputTable, taken: Mapping[str, Taken]) -> Iterator[str]:

@@ -1,0 +1,116 @@
+"""Suggest columns for the meanings that a table lacks, and doubt the columns and units that it was read with.
+
+A suggestion has to be safe to follow, so a column is offered only if both its name and its values suit the meaning.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+
+import numpy as np
+
+from ksched.errors import InputError
+from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken
+from ksched.traces.rows import Array, Rows
+from ksched.traces.schema import WARNING
+
+_WORDS = {
+    "cpu": r"cpu|core|proc(essor)?s|slots",
+    "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
+    "gpu": r"(?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z])",
+    "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
+}
+"""What the name of a column with this meaning contains."""
+_USAGE = (
+    r"usage|used|util|(?<![a-z])(avg|ave|mean|max|peak|rss|pct)|average|percent|ratio|eff|load|cycles|wasted|consum|"
+    r"cput|time|hours?|hrs|sec(ond)?s?(?![a-z])|minutes|days|cost|price|power|energy|temp"
+)
+_NOT_AN_AMOUNT = r"type|model|spec|name|(?<![a-z])ids?(?![a-z])|index|freq|speed|bandwidth|arch|score|flag|^(is|has)_"
+_EXCLUDED = {
+    "cpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|gpu",
+    "memory": f"{_USAGE}|{_NOT_AN_AMOUNT}|gpu",
+    "gpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
+    "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
+}
+_REQUESTED = r"req|plan|ask|need|demand"
+_ALLOCATED = r"alloc|provision|assign|num|count|(?<![a-z])n[a-z]?pus"
+_MOST_OFFERED = 3
+_MOST_PER_JOB = {"cpu": 4096, "gpu": 512}
+"""The largest median that a column of cores or GPUs is believed to have."""
+_MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
+
+
+def suggestions(subject: str, rows: Rows, lacking: Iterable[str], ignored: Collection[str]) -> Iterator[str]:
+    """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some."""
+    for name in (name for name in lacking if name in _WORDS):
+        named = [key for key in ignored if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
+        named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
+        units = {rows.names[key]: unit for key in named if (unit := _suitable_unit(rows, name, key)) is not None}
+        if units:
+            (best, unit), *others = units.items()
+            option = f"{'nodes.' * (subject == 'nodes')}{name}"
+            quoted = f'"{option}={best}"' if re.search(r"[^\w.]", best) else f"{option}={best}"
+            text = f"no column is read as {name}; if {best} is, give --column {quoted}"
+            text += f" --unit {option}={unit}" if unit else ""
+            more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
+            yield f"{WARNING}{subject}: {text}" + (f" (also possible: {more})" if more else "")
+
+
+def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
+    """Return the unit that a candidate needs, "" if it needs none, and None if its values do not suit the meaning."""
+    taken = Taken(_MEANINGS[name], rows.names[key], "mib" if name == "memory" else None)
+    try:
+        values = amounts(replace(rows, notes={}), taken)[0] / (1000 if name == "cpu" else 1)
+    except InputError:
+        return "" if name == "gpu" and "res" in key else None  # Slurm's resources, which the import explains
+    if (values < -1).any() or not len(values := values[values > 0]):
+        return None
+    if name not in _MOST_PER_JOB:
+        return "" if name == "memory" or np.median(values) < 1e8 else None
+    is_round = np.isclose(values * 20, np.round(values * 20))
+    if is_round.mean() < 0.5 and not re.search(_REQUESTED, key):  # measured, not asked for
+        return None
+    unit = _scaled_unit(name, values)
+    if re.search(r"milli|percent|%", key):
+        return ""
+    return None if unit == "?" else unit
+
+
+def _scaled_unit(name: str, values: Array) -> str:
+    """Tell the unit of positive numbers that should be cores or GPUs: "" if they are, and "?" if it is unclear."""
+    median = float(np.median(values))
+    step = 50 if name == "cpu" else 25
+    if median >= step and (values % step == 0).mean() > 0.7 and (values % (step / 5) == 0).mean() > 0.9:
+        return "%" if median < 500 else "?"
+    return "?" if median > _MOST_PER_JOB[name] else ""
+
+
+def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
+    """Warn of columns that measure usage, and of units that give implausible values. ``units`` are those given."""
+    for name in ("cpu", "memory", "gpu"):
+        if (taken := jobs.taken.get(name)) is None:
+            continue
+        key = taken.column.casefold()
+        is_usage = re.search("time|hour" if re.search(_REQUESTED, key) else _USAGE, key)
+        if name in jobs.chosen and is_usage and not key.endswith(f"({name})"):  # as a computed column does
+            yield f"{WARNING}{taken.column} is read as the request of {name}, but is named like usage or a time"
+        if name in _MOST_PER_JOB and name not in units and taken.unit in ("cores", "gpus"):
+            values = getattr(jobs, name) / (1000 if name == "cpu" else 1)
+            if (values > 0).any() and _scaled_unit(name, values[values > 0]):
+                what, others = ("cores", ("%", "millicores")) if name == "cpu" else ("GPUs", ("%", "milli"))
+                median = f"{np.median(values[values > 0]):,.0f} {what}"
+                text = f"the median request is {median} ({taken.column}); if it has another unit"
+                yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
+    run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
+    is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
+    if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:
+        is_named, median = re.search(r"sec|[_ (]s\)?$", run.column.casefold()), float(np.median(seconds))
+        if not is_named and not 1 <= median <= 30 * 86_400:
+            hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
+            hint += "" if jobs.clock.dates else ", and likewise --unit submit="
+            yield f"{WARNING}the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"

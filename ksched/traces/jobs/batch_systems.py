@@ -1,0 +1,231 @@
+"""Recognize the batch system that a job table comes from, and read its columns as that system means them.
+
+One name means different things in different systems, so a system is identified by a set of columns. The meanings are in
+``batch_systems.yaml``.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+import yaml
+
+from ksched.common.csv_files import column_key
+from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.usual_columns import UNITS
+from ksched.traces.rows import Array, matches, translated
+
+_SIZE = re.compile(r"(\d+(?:\.\d*)?)\s*([kmgt]?)(w?)", re.IGNORECASE)
+_NUMBER = r"\d+(?:\.\d*)?"
+
+
+@cache
+def _systems() -> dict[str, dict[str, Any]]:
+    return dict(yaml.safe_load(Path(__file__).with_name("batch_systems.yaml").read_text(encoding="utf-8")))
+
+
+def system_columns() -> set[str]:
+    """Return the keys of the columns that identify some system."""
+    return {column_key(name) for system in _systems().values() for names in system["signs"] for name in names}
+
+
+def _letters(name: str) -> str:
+    return re.sub(r"[^a-z0-9]", "", name.casefold())
+
+
+class _SystemTable:
+    """A table whose columns are found by a system's names for them."""
+
+    def __init__(self, table: InputTable) -> None:
+        self.table = table
+        self._keys = {_letters(key): key for key in table.rows.columns}
+
+    def keys(self, *names: str) -> list[str]:
+        return [self._keys[_letters(name)] for name in names if _letters(name) in self._keys]
+
+    def values(self, name: str, parse: Callable[[str], float] | None = None) -> Array:
+        """Parse a column, by default as numbers; NaN where that is not possible, or the table lacks it."""
+        if not (keys := self.keys(name)):
+            return np.full(len(self.table.rows), np.nan)
+        cells = translated(self.table.rows.text(keys[0]), parse or _number, pa.float64())
+        return np.asarray(cells.to_numpy(zero_copy_only=False))
+
+    def derive(self, meaning: str, sources: Iterable[str], values: Array, unit: str | None = None) -> None:
+        """Use computed values for a meaning, unless there are none or the user chose a column."""
+        if meaning not in self.table.columns and (values > 0).any():
+            self.table.derive(meaning, self.keys(*sources), values)
+            if unit is not None:
+                self.table.units[meaning] = unit
+
+
+def translate_system(table: InputTable) -> str | None:
+    """Select and compute the columns of a table from a known batch system, and return the system's name."""
+    view = _SystemTable(table)
+    for name, system in _systems().items():
+        if any(len(view.keys(*names)) == len(names) for names in system["signs"]):
+            table.rows.notes[f"read as {name}: {system['note']}"] = []
+            _translate(view, system)
+            return name
+    return None
+
+
+def _translate(view: _SystemTable, system: Mapping[str, Any]) -> None:
+    table, chosen = view.table, set(map(column_key, view.table.columns.values()))
+    for key in view.keys(*system.get("started", ()))[:1]:
+        has_started = matches(table.rows.text(key), "[1-9]")
+        if has_started.any() and not has_started.all():
+            table.rows = table.rows.without(~has_started, "jobs that never started")
+    if "requests" in system:
+        _REQUESTS[system["requests"]](view)
+    for meaning, names in system["columns"].items():
+        if meaning not in table.columns and (keys := [key for key in view.keys(*names) if key not in chosen]):
+            table.select(meaning, *keys)
+            if meaning in system.get("units", ()):
+                table.units.setdefault(meaning, system["units"][meaning])
+    for meaning, unit in system.get("units", {}).items():
+        if column_key(table.columns.get(meaning, "")) in view.keys(*system["columns"][meaning]):
+            table.units.setdefault(meaning, unit)
+    for name, states in system.get("states", {}).items():
+        if "state" not in table.columns and not np.isnan(codes := view.values(name)).all():
+            table.derive("state", view.keys(name), pa.array([states.get(code) for code in codes.tolist()], pa.utf8()))
+    if "job" in system and "job" not in table.columns:
+        _name_jobs(table, [key for names in system["job"] for key in view.keys(*names)[:1]])
+    hidden = set(view.keys(*system["misleading"])) - chosen
+    kept = [key for key in table.rows.columns if key not in hidden]
+    columns, names = ({key: values[key] for key in kept} for values in (table.rows.columns, table.rows.names))
+    table.rows = replace(table.rows, columns=columns, names=names)
+
+
+def _name_jobs(table: InputTable, keys: list[str]) -> None:
+    """Make each row a job, as an array's tasks are. It is named after its IDs, if no other row has the same."""
+    table.columns["job"] = ""
+    table.columns.setdefault("task", "")
+    if keys and not table.rows.text(keys[0]).null_count:
+        parts = [table.rows.text(key) for key in keys]
+        parts[1:] = [pc.if_else(pc.match_substring_regex(part, r"^\d+$"), part, None) for part in parts[1:]]
+        names = pc.binary_join_element_wise(*parts, "-", null_handling="skip")
+        if len(names.unique()) == len(names):
+            table.derive("job", keys, names)
+
+
+def _number(cell: str) -> float:
+    return float(cell) if re.fullmatch(rf"{_NUMBER}(?:[eE][-+]?\d+)?", cell) else math.nan
+
+
+def _bytes(cell: str) -> float:
+    """Read a size of PBS, in which a word has eight bytes."""
+    found = _SIZE.match(cell)
+    return float(found[1]) * UNITS["memory"][found[2].lower() or "b"] * (8 if found[3] else 1) if found else math.nan
+
+
+def _first(*choices: Array) -> Array:
+    """Take, for each row, the first positive value."""
+    return np.asarray(np.select([values > 0 for values in choices], choices, np.nan))
+
+
+def _over_chunks(resource: str | None, default: float) -> Callable[[str], float]:
+    """Return a parser that sums a resource over ``2:ppn=8+host:ppn=4``, or counts the chunks."""
+
+    def total(cell: str) -> float:
+        amount = 0.0
+        for chunk in cell.split("+"):
+            count, found = chunk.partition(":")[0], re.search(rf"\b{resource}=([^:#]+)", chunk)
+            each = default if resource is None or found is None else _bytes(found[1])
+            amount += (int(count) if count.isdecimal() else 1) * each
+        return amount
+
+    return total
+
+
+def _pbs(view: _SystemTable) -> None:
+    """Total the requests. PBS Pro states totals and chunks (``select``); Torque states them per node (``nodes``)."""
+    asked = {name: f"Resource_List.{name}" for name in ("select", "nodes", "nodect", "ncpus", "procs", "mem", "pmem")}
+    asked |= {"ngpus": "Resource_List.ngpus", "slots": "total_execution_slots", "hosts": "unique_node_count"}
+
+    def number(name: str) -> Array:
+        return view.values(asked[name])
+
+    def chunks(name: str, resource: str | None, default: float = 0) -> Array:
+        return view.values(asked[name], _over_chunks(resource, default))
+
+    def derive(meaning: str, names: str, values: Array, unit: str | None = None) -> None:
+        is_chosen = meaning in view.table.columns
+        view.derive(meaning, map(asked.__getitem__, names.split()), values, unit)
+        if meaning != "pods" and meaning in view.table.columns and not is_chosen:
+            view.table.totals.add(meaning)
+
+    nodes = _first(number("hosts"), number("nodect"), chunks("nodes", None, 1), chunks("select", None, 1))
+    # Torque may report a default of one CPU beside a request by node.
+    by_node = np.fmax(chunks("nodes", "ppn", 1), np.fmax(number("ncpus"), number("procs")))
+    cpus = _first(number("slots"), by_node, chunks("select", "ncpus", 1))
+    memory = _first(
+        view.values(asked["mem"], _bytes), chunks("select", "mem"), view.values(asked["pmem"], _bytes) * cpus
+    )
+    derive("pods", "hosts nodect nodes select", np.nan_to_num(nodes, nan=1) if (nodes > 0).any() else nodes)
+    derive("cpu", "slots ncpus procs nodes select", cpus, "cores")
+    if not any((view.values(asked[name]) > 0).any() for name in ("mem", "pmem")):  # bare numbers have lost their unit
+        derive("memory", "mem pmem select", memory, "b")
+    gpus = _first(number("ngpus"), chunks("nodes", "gpus"), chunks("select", "ngpus"))
+    derive("gpu", "ngpus nodes select", gpus, "gpus")
+
+
+def _grid_engine(view: _SystemTable) -> None:
+    """Drop the parts of parallel jobs, and read the requests in ``category``, which hold for each slot."""
+    table = view.table
+    for key in view.keys("pe_taskid"):
+        if (is_part := matches(table.rows.text(key), r"\d")).any() and not is_part.all():
+            table.rows = table.rows.without(is_part, "tasks of parallel jobs, whose slots are those of the job")
+
+    def requested(names: str, parse: Callable[[str], float]) -> Array:
+        pattern = re.compile(rf"\b(?:{names})=([^,\s]+)")
+        return view.values("category", lambda cell: parse(found[1]) if (found := pattern.search(cell)) else math.nan)
+
+    def size(text: str) -> float:
+        found = _SIZE.match(text)
+        if found is None or not found[2].islower():
+            return _bytes(text)
+        return float(found[1]) * 1000.0 ** ("kmgt".index(found[2]) + 1)
+
+    def seconds(text: str) -> float:
+        return sum(_number(part or "0") * 60.0**power for power, part in enumerate(reversed(text.split(":"))))
+
+    memory = _first(requested("m_mem_free|mem_free|h_data|h_rss", size), requested("h_vmem|virtual_free", size))
+    if "memory" not in table.columns and (memory > 0).any():
+        table.rows.note("category", "memory is read per slot, as most sites count it; --column memory= ignores it")
+    view.derive("memory", ["category"], memory * view.values("slots"), "b")
+    view.derive("gpu", ["category"], requested("gpus?|ngpus", _number), "gpus")
+    view.derive("time_limit", ["category"], requested("h_rt", seconds), "s")
+    failed, code = view.values("failed", lambda cell: _number(cell.split()[0])), view.values("exit_status")
+    if "state" not in table.columns and (sources := view.keys("failed", "exit_status")):
+        table.derive("state", sources, np.where((failed > 0) | (code > 0), "failed", "finished"))
+
+
+def _htcondor(view: _SystemTable) -> None:
+    """Read requests that may be expressions, and the run time, which CompletionDate lacks for a removed job."""
+    for meaning, name, unit in (("memory", "Memory", "mib"), ("disk", "Disk", "kib"), ("gpu", "Gpus", "gpus")):
+        names = [f"Request{name}", f"{name}Provisioned"]
+        view.derive(meaning, names, _first(*map(view.values, names)), unit)
+    start = view.values("JobCurrentStartDate")
+    removed = np.where(view.values("JobStatus") == 3, view.values("EnteredCurrentStatus"), np.nan)
+    last_run = _first(view.values("CompletionDate"), removed) - start
+    if not (last_run >= 0).all():
+        names = ["CompletionDate", "EnteredCurrentStatus", "RemoteWallClockTime"]
+        run = np.where(last_run >= 0, last_run, _first(view.values(names[-1])))
+        view.derive("run", names, run, "s")
+        view.table.consumed -= set(view.keys("CompletionDate"))
+
+
+_REQUESTS: dict[str, Callable[[_SystemTable], None]] = {
+    "pbs": _pbs,
+    "grid_engine": _grid_engine,
+    "htcondor": _htcondor,
+}

@@ -1,0 +1,116 @@
+# What the columns of each batch system mean. Names are matched without case and without separators.
+#
+#   signs       sets of columns; a table that has all of one set comes from this system. The first system that matches counts.
+#   columns     meaning: the columns that have it, by preference
+#   units       meaning: the unit of its bare numbers
+#   job         the columns that together identify a job
+#   started     the columns of which the first that exists is empty or 0 for a job that never ran
+#   states      a column of codes, and their states
+#   requests    a function of batch_systems.py that computes requests from other columns
+#   misleading  columns whose names suggest another meaning; they are read only on request
+
+# accounting(5) and complex(5) of Grid Engine, and qacct -j
+Grid Engine:
+  signs: [[slots, ru_wallclock], [slots, qname], [slots, granted_pe]]
+  note: slots are a job's cores; cpu and mem are usage, and are not read
+  job: [[job_number, jobnumber], [task_number, taskid]]
+  started: [start_time]
+  columns:
+    submit: [submission_time, qsub_time]
+    run: [ru_wallclock]
+    cpu: [slots]
+    user: [owner]
+    tenant: [project, group]
+    queue: [qname]
+    app: [job_name, jobname]
+  units: {run: s, cpu: cores}
+  requests: grid_engine
+  misleading: [cpu, mem, priority, hostname, account, department, wallclock, task_number, taskid]
+
+# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, and pbs_resources(7) of Torque
+PBS or Torque:
+  signs:
+    - [qtime, etime]
+    - [qtime, ctime]
+    - [Resource_List.select]
+    - [Resource_List.nodes]
+    - [Resource_List.nodect, resources_used.walltime]
+    - [Resource_List.ncpus, resources_used.cput]
+  note: requests are totals over a job's nodes or chunks
+  job: [[job_id, id]]
+  started: [start, stime]
+  columns:
+    submit: [ctime, qtime]
+    eligible: [etime]
+    start: [start, stime]
+    end: [end, obittime]
+    run: [resources_used.walltime]
+    time_limit: [Resource_List.walltime]
+    user: [user, euser, owner]
+    app: [jobname]
+  requests: pbs
+  misleading: [eligible_time, priority, walltime, mem, vmem, cput]
+
+# "Job ClassAd attributes" and "Job status codes" of the HTCondor manual
+HTCondor:
+  signs:
+    - [QDate, RequestCpus]
+    - [QDate, ClusterId]
+    - [QDate, JobStatus]
+    - [QDate, RemoteWallClockTime]
+    - [RequestCpus, RemoteWallClockTime]
+    - [RequestCpus, RequestMemory, ClusterId]
+  note: the run time is that of a job's last run
+  job: [[ClusterId], [ProcId]]
+  started: [JobCurrentStartDate, JobStartDate]
+  columns:
+    submit: [QDate]
+    start: [JobCurrentStartDate, JobStartDate]
+    end: [CompletionDate]
+    cpu: [RequestCpus, CpusProvisioned]
+    user: [Owner]
+    tenant: [AcctGroup, AccountingGroup]
+  units: {cpu: cores}
+  states:
+    JobStatus: {1: pending, 2: running, 3: killed, 4: finished, 5: killed, 6: running, 7: running}
+  requests: htcondor
+  misleading: [Cpus, Memory, Disk, Gpus, Rank, Machine, Name]
+
+# lsb.acct(5) of IBM Spectrum LSF, converted to a table
+LSF:
+  signs: [[numProcessors, submitTime, jStatus], [numProcessors, numExHosts], [numProcessors, execHosts]]
+  note: numProcessors are a job's cores
+  job: [[jobId], [idx]]
+  started: [startTime]
+  columns:
+    submit: [submitTime]
+    start: [startTime]
+    end: [eventTime, endTime]
+    run: [runTime]
+    cpu: [numProcessors]
+    user: [userName]
+    tenant: [projectName]
+    app: [jobName]
+  units: {run: s, cpu: cores}
+  states:
+    jStatus: {32: failed, 64: finished}
+  misleading: [beginTime, termTime, mem, userId, idx]
+
+# README.md of cluster-trace-gpu-v2020 in alibaba/clusterdata
+Alibaba's GPU trace of 2020:
+  signs: [[plan_cpu, plan_gpu]]
+  note: requests are per instance, and 100 is one core or GPU
+  columns: {cpu: [plan_cpu], gpu: [plan_gpu], memory: [plan_mem], pods: [inst_num]}
+  units: {cpu: "%", gpu: "%", memory: gb}
+  misleading: [gpu_type]
+
+# schema.csv of cluster-trace-v2017 and schema.txt of cluster-trace-v2018 there
+Alibaba's batch traces:
+  signs: [[plan_cpu, plan_mem, instance_num], [plan_cpu, plan_mem, task_type], [plan_cpu, plan_mem, create_timestamp]]
+  note: requests are per instance, and 100 is one core; plan_mem is a share of an unknown machine, and is not read
+  columns:
+    submit: [create_timestamp]
+    end: [end_time, modify_timestamp]
+    cpu: [plan_cpu]
+  units: {cpu: "%"}
+  misleading: [plan_mem]

@@ -1,0 +1,125 @@
+"""Tables of known batch systems are read by their own meanings, and advice on other tables is safe to follow."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from ksched.traces import from_jobs
+
+T = 1_767_225_600
+GIB = 2**30
+
+
+def totals(trace):
+    """Return each job's pods, cores, GiB, GPUs and run time."""
+    pods = trace.pods.to_pandas().fillna({"cpu_milli": 0, "memory_b": 0, "gpu_count": 0})
+    return [
+        (len(job), job.cpu_milli.sum() / 1000, job.memory_b.sum() / GIB, job.gpu_count.sum(), job.run_us.max() / 1e6)
+        for _, job in pods.groupby("workload_id")
+    ]
+
+
+def warnings(trace):
+    return [note for note in trace.notes if note.startswith("warning")]
+
+
+def test_grid_engine_has_slots_and_requests_per_slot():
+    job = {"qname": "all.q", "submission_time": T, "start_time": T + 9, "end_time": T + 109, "ru_wallclock": 100}
+    job |= {"cpu": 390.5, "mem": 77.1, "pe_taskid": "NONE", "job_number": 7, "failed": 0, "exit_status": 0}
+    jobs = [
+        job | {"task_number": 1, "slots": 4, "category": "-l h_rt=1:00:00,h_vmem=2G,gpu=1"},
+        job | {"task_number": 2, "slots": 1, "category": "-l mem_free=512M"},
+        job | {"task_number": 1, "slots": 4, "category": "", "pe_taskid": "1.host"},
+        job | {"task_number": 3, "slots": 1, "category": "", "start_time": 0, "end_time": 0, "ru_wallclock": 0},
+    ]
+    trace = from_jobs(jobs)
+    assert totals(trace) == [(1, 4, 8, 1, 100), (1, 1, 0.5, 0, 100)]
+    assert trace.workloads["name"].to_pylist() == ["7-1", "7-2"]
+    assert trace.workloads["requested_runtime_us"].to_pylist() == [3_600_000_000, None]
+    assert sum(trace.manifest.drops.values()) == 2
+
+
+@pytest.mark.parametrize(
+    ("asked", "expected"),
+    [
+        ({"nodes": "2:ppn=8:gpus=2", "pmem": "1gb", "ncpus": "1"}, (2, 16, 16, 4)),
+        ({"nodes": "1:ppn=4+n7:ppn=4", "mem": "262144kw"}, (2, 8, 2, 0)),
+        ({"select": "3:ncpus=4:mem=2gb:ngpus=1"}, (3, 12, 6, 3)),
+        ({"nodect": "2", "ncpus": "6", "mem": "4gb", "select": "2:ncpus=3:mem=2gb"}, (2, 6, 4, 0)),
+    ],
+)
+def test_pbs_requests_are_totals_however_they_were_written(asked, expected):
+    job = {"ctime": T, "qtime": T + 5, "etime": T, "start": T + 60, "end": T + 660, "eligible_time": "00:01:00"}
+    job |= {"resources_used.walltime": "00:10:00", "resources_used.cput": "02:00:00", "resources_used.mem": "9gb"}
+    trace = from_jobs([job | {f"Resource_List.{name}": value for name, value in asked.items()}])
+    assert (totals(trace), warnings(trace)) == ([(*expected, 600)], [])
+
+
+def test_htcondor_has_requests_in_mib_and_removed_jobs():
+    job = {"ClusterId": 8, "QDate": T, "JobCurrentStartDate": T + 10, "CPUsUsage": 0.3, "MemoryProvisioned": 2048}
+    jobs = [
+        job | {"ProcId": 0, "RequestCpus": 2, "RequestMemory": "1024", "JobStatus": 4, "CompletionDate": T + 70},
+        job
+        | {"ProcId": 1, "RequestCpus": 1, "RequestMemory": "MAX({1,MemoryUsage})", "JobStatus": 3, "CompletionDate": 0},
+    ]
+    trace = from_jobs([one | {"EnteredCurrentStatus": T + 70 - 20 * one["ProcId"]} for one in jobs])
+    assert totals(trace) == [(1, 2, 1, 0, 60), (1, 1, 2, 0, 40)]
+
+
+def test_lsf_ends_at_the_event_and_not_at_the_deadline():
+    job = {"job_id": 3, "submit_time": T, "begin_time": 0, "term_time": T + 9999, "start_time": T + 5}
+    job |= {"event_time": T + 35, "num_processors": 8, "num_ex_hosts": 8, "j_status": 64}
+    assert totals(from_jobs([job])) == [(1, 8, 0, 0, 30)]
+
+
+def test_alibaba_counts_in_percent():
+    task = {"job_name": "j", "task_name": "t", "start_time": 10, "end_time": 40, "plan_cpu": 200}
+    assert totals(from_jobs([task | {"instance_num": 3, "plan_mem": 0.39}])) == [(3, 6, 0, 0, 30)]
+    assert totals(from_jobs([task | {"inst_num": 2, "plan_mem": 16, "plan_gpu": 100}])) == [(2, 4, 32, 2, 30)]
+    chosen = from_jobs([task | {"instance_num": 3, "plan_mem": 0.39}], columns={"cpu": "plan_cpu"})
+    assert totals(chosen)[0][1] == 6
+
+
+def table(**columns):
+    return [
+        {"submit": 60 * row, "run": 100, "mem_gb": 1, **{name: cells[row] for name, cells in columns.items()}}
+        for row in range(3)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("columns", "offered"),
+    [
+        ({"cpu_usage": [1, 2, 3], "cpus_given": [2, 4, 4], "asked_cpus": [1, 4, 4]}, ["--column cpu=asked_cpus"]),
+        ({"cpu_plan": [100, 50, 400]}, ["--column cpu=cpu_plan --unit cpu=%"]),
+        ({"cpu_seconds": [7, 9, 8], "gpu_hours_required": [1, 2, 3], "cpu_vendor": ["a", "b", "c"]}, []),
+        ({"job_cpu": [0.931, 11.427, 3.018]}, []),
+        ({"job_cpu": [91_234, 55_112, 70_001]}, []),
+    ],
+)
+def test_only_requests_are_offered(columns, offered):
+    text = " ".join(warnings(from_jobs(table(**columns))))
+    assert re.findall(r"--column \S+(?: --unit \S+)?", text) == offered
+
+
+def test_a_run_time_is_offered_but_no_cpu_time():
+    jobs = [{"submit": 0, "cpus": 1, "cpu_elapsed": 7, "job_elapsed": 9}]
+    assert [text for text in warnings(from_jobs(jobs)) if "--column run=job_elapsed" in text and "cpu_el" not in text]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "options", "words"),
+    [
+        (table(size=[100, 50, 400]), {"columns": {"cpu": "size"}}, "--unit cpu=%"),
+        (table(cpu_usage=[1, 2, 3]), {"columns": {"cpu": "cpu_usage"}}, "named like usage"),
+        (table(cpus=[1, 1, 1], run=[0.2, 0.1, 16]), {}, "--unit run=h"),
+        (table(cpus=[1, 1, 1], run=[5e6, 7e6, 9e6]), {}, "--unit run=ms"),
+    ],
+)
+def test_implausible_readings_name_their_option(jobs, options, words):
+    assert any(words in text for text in warnings(from_jobs(jobs, **options)))
+    if "unit" in words:
+        meaning, unit = words.split()[1].split("=")
+        assert not warnings(from_jobs(jobs, **options, units={meaning: unit}))
