@@ -59,6 +59,14 @@ class _SystemTable:
         cells = translated(self.table.rows.text(keys[0]), parse or _number, pa.float64())
         return np.asarray(cells.to_numpy(zero_copy_only=False))
 
+    def checked(self, name: str, parse: Callable[[str], float] | None = None) -> Array:
+        """Parse a column like :meth:`values`, and raise InputError for a cell that cannot be read."""
+        values = self.values(name, parse)
+        for key in self.keys(name):
+            is_wrong = np.isnan(values) & matches(self.table.rows.text(key), "")
+            self.table.rows.refuse(is_wrong, key, "is not an amount")
+        return values
+
     def derive(self, meaning: str, sources: Iterable[str], values: Array, unit: str | None = None) -> None:
         """Use computed values for a meaning, unless there are none or the user chose a column."""
         if meaning not in self.table.columns and (values > 0).any():
@@ -152,10 +160,10 @@ def _pbs(view: _SystemTable) -> None:
     asked |= {"ngpus": "Resource_List.ngpus", "slots": "total_execution_slots", "hosts": "unique_node_count"}
 
     def number(name: str) -> Array:
-        return view.values(asked[name])
+        return view.checked(asked[name])
 
     def chunks(name: str, resource: str | None, default: float = 0) -> Array:
-        return view.values(asked[name], _over_chunks(resource, default))
+        return view.checked(asked[name], _over_chunks(resource, default))
 
     def derive(meaning: str, names: str, values: Array, unit: str | None = None) -> None:
         is_chosen = meaning in view.table.columns
@@ -168,12 +176,14 @@ def _pbs(view: _SystemTable) -> None:
     by_node = np.fmax(chunks("nodes", "ppn", 1), np.fmax(number("ncpus"), number("procs")))
     cpus = _first(number("slots"), by_node, chunks("select", "ncpus", 1))
     memory = _first(
-        view.values(asked["mem"], _bytes), chunks("select", "mem"), view.values(asked["pmem"], _bytes) * cpus
+        view.checked(asked["mem"], _bytes), chunks("select", "mem"), view.checked(asked["pmem"], _bytes) * cpus
     )
     derive("pods", "hosts nodect nodes select", np.nan_to_num(nodes, nan=1) if (nodes > 0).any() else nodes)
     derive("cpu", "slots ncpus procs nodes select", cpus, "cores")
     if not any((view.values(asked[name]) > 0).any() for name in ("mem", "pmem")):  # bare numbers have lost their unit
         derive("memory", "mem pmem select", memory, "b")
+    elif "memory" not in view.table.columns:
+        view.table.totals.add("memory")
     gpus = _first(number("ngpus"), chunks("nodes", "gpus"), chunks("select", "ngpus"))
     derive("gpu", "ngpus nodes select", gpus, "gpus")
 
@@ -213,11 +223,15 @@ def _htcondor(view: _SystemTable) -> None:
     """Read requests that may be expressions, and the run time, which CompletionDate lacks for a removed job."""
     for meaning, name, unit in (("memory", "Memory", "mib"), ("disk", "Disk", "kib"), ("gpu", "Gpus", "gpus")):
         names = [f"Request{name}", f"{name}Provisioned"]
-        view.derive(meaning, names, _first(*map(view.values, names)), unit)
+        asked, provisioned = map(view.values, names)
+        for key in view.keys(names[0]) if meaning not in view.table.columns else ():
+            if (np.isnan(asked) & np.isnan(provisioned) & matches(view.table.rows.text(key), "")).any():
+                view.table.rows.note(key, "warning: expressions are not evaluated, so these jobs request none")
+        view.derive(meaning, names, np.where(np.isnan(asked), provisioned, asked), unit)
     start = view.values("JobCurrentStartDate")
     removed = np.where(view.values("JobStatus") == 3, view.values("EnteredCurrentStatus"), np.nan)
     last_run = _first(view.values("CompletionDate"), removed) - start
-    if not (last_run >= 0).all():
+    if not (view.values("CompletionDate") - start >= 0).all():
         names = ["CompletionDate", "EnteredCurrentStatus", "RemoteWallClockTime"]
         run = np.where(last_run >= 0, last_run, _first(view.values(names[-1])))
         view.derive("run", names, run, "s")
