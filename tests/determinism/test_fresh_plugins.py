@@ -35,7 +35,7 @@ SPELLINGS = {
     "NumPy generator": ("rng = np.random.default_rng(1)", "n = rng.integers(99)"),
     "global generators": ("import random", "n = random.randrange(99) + np.random.randint(99)"),
     "cache": (
-        "import functools, random\nrng = random.Random(1)\n@functools.cache\ndef of(uid):\n    return rng.randrange(99)",
+        "import functools, random\nr = random.Random(1)\n@functools.cache\ndef of(uid):\n    return r.randrange(99)",
         "n = of(pod.name)",
     ),
 }
@@ -135,6 +135,8 @@ def test_a_model_is_loaded_once_for_all_runs(folder, way):
 def test_the_plugins_of_a_policy_share_their_variables(folder):
     cell = {"__name__": "__main__"}
     source = """
+import numpy as np
+
 class Remembers:
     name = "Remembers"
     def __init__(self, opened): self.opened = opened
@@ -144,7 +146,7 @@ class Remembers:
 class Prefers:
     name = "Prefers"
     def __init__(self, opened): self.opened = opened
-    def score(self, cycle, pod, nodes): return [100 * (name in self.opened) for name in nodes.names]
+    def score(self, cycle, pod, nodes): return np.array([100 * (name in self.opened) for name in nodes.names])
 """
     exec(source, cell)
     opened = set()

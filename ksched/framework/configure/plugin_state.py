@@ -7,6 +7,7 @@ library's model or an iterator, is the module loaded again.
 
 from __future__ import annotations
 
+import dis
 import functools
 import hashlib
 import io
@@ -24,6 +25,8 @@ from typing import Any
 import numpy as np
 from pydantic import BaseModel
 
+from ksched.framework.configure.loaded_modules import nested_code
+
 IsOwn = Callable[[str], bool]
 """Tells by a module's name whether it is the user's, and not a library."""
 _CONSTANTS = frozenset({type(None), bool, int, float, complex, str, bytes, range})
@@ -39,6 +42,7 @@ class _Memento:
 
     def __init__(self, owner: object, get: Callable[[], Any], put: Callable[[Any], object], is_shared: bool) -> None:
         self.owner, self.is_shared = owner, is_shared
+        self.has_variables = isinstance(owner, type) or (type(owner) is dict and "__builtins__" in owner)
         self._get, self._put = get, put
         self.saved = self._left = get()
 
@@ -47,13 +51,19 @@ class _Memento:
         if self.is_shared:
             self._left = self._get()
 
-    def restore(self) -> None:
+    def restore(self, after_session: bool) -> None:
+        """Undo what runs have changed, and keep what the user's program has changed since.
+
+        A session has no end to note. After one, only variables that no plugin assigns count as the program's.
+        """
         now, left = self._get(), self._left
         if self.is_shared and not _is_same(now, left):
-            if isinstance(now, dict):
-                kept = {key: value for key, value in self.saved.items() if key in now or key not in left}
-                self.saved = kept | {key: one for key, one in now.items() if key not in left or left[key] is not one}
-            else:
+            if self.has_variables:
+                changed = {key for key in {*now, *left} if now.get(key, now) is not left.get(key, left)}
+                changed -= _assigned if after_session else set()
+                self.saved = {key: one for key, one in self.saved.items() if key not in changed}
+                self.saved |= {key: now[key] for key in changed if key in now}
+            elif not after_session:
                 self.saved = now
         if not _is_same(now, self.saved):
             self._put(self.saved)
@@ -71,7 +81,9 @@ def _is_same(one: Any, other: Any) -> bool:
 _mementos: dict[int, _Memento] = {}
 _depth = _epoch = 0
 """The number of open :func:`fresh_plugins`, and that of the restorations so far."""
-_has_user_code = False
+_assigned: set[str] = set()
+"""The names of the global variables and attributes that the functions of imported plugins assign."""
+_has_user_code = _is_in_session = False
 
 
 class LoadedCode:
@@ -155,6 +167,9 @@ class LoadedCode:
                 self._remember(one, lambda: one.cache_info().currsize, lambda _: one.cache_clear())
             return [one.__wrapped__]
         if isinstance(one, FunctionType):
+            codes = nested_code(one.__code__) if self._is_shared else ()
+            steps = (step for code in codes for step in dis.get_instructions(code))
+            _assigned.update(step.argval for step in steps if step.opname in ("STORE_GLOBAL", "STORE_ATTR"))
             own = [one.__defaults__, one.__kwdefaults__, one.__closure__, vars(one)]
             return own + self._visit_namespace(one.__globals__)
         if isinstance(one, ModuleType):
@@ -241,24 +256,25 @@ def has_run_user_code() -> bool:
 
 
 def restore_plugins() -> None:
-    """Return the user's plugins to their state after loading."""
-    global _epoch
+    """Return the user's plugins to their state after loading. A session lasts until :func:`fresh_plugins` ends."""
+    global _epoch, _is_in_session
     _epoch += 1
     for memento in list(_mementos.values()):
-        memento.restore()
+        memento.restore(_is_in_session)
+    _is_in_session = True
 
 
 @contextmanager
 def fresh_plugins() -> Iterator[None]:
     """Use the plugins from their initial state. The global random generators are left as they were found."""
-    global _depth
+    global _depth, _is_in_session
     restore_plugins()
     before = random.getstate(), np.random.get_state()
     _depth += 1
     try:
         yield
     finally:
-        _depth -= 1
+        _depth, _is_in_session = _depth - 1, _depth > 1
         for memento in list(_mementos.values()):
             memento.note()
         random.setstate(before[0])

@@ -67,8 +67,8 @@ class KillOnce(Watcher):
     def running(self, run_id: str, done: int, total: int) -> None:
         if run_id == self.run_id:
             self.run_id = None
-            (process,) = [p for p in self.executor._busy.values() if p.run_id == run_id]
-            os.kill(process._process.pid, signal.SIGKILL)
+            (process,) = [worker for worker, task in self.executor._busy.items() if task.spec.run_id == run_id]
+            os.kill(process._process.pid, signal.SIGTERM)
 
 
 @pytest.mark.slow
@@ -85,7 +85,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
 
 @pytest.mark.slow
 def test_workers_that_cannot_start_are_one_message(tmp_path, monkeypatch):
-    monkeypatch.setattr("ksched.experiments.executors._serve", os.abort)
+    monkeypatch.setattr("ksched.experiments.executors.prepare_for_runs", os.abort)
     with pytest.raises(InputError, match="worker processes crashed"):
         run_all([spec(n) for n in range(5)], open_store(tmp_path / "r"), simulate, Processes(1))
 
@@ -95,7 +95,7 @@ def test_nothing_is_left_running_when_a_sweep_is_over(tmp_path):
     with executor:
         for n in range(2):
             executor.submit(Task(spec(n, "slow"), open_store(tmp_path / "r"), simulate))
-        processes = [p._process for p in executor._busy.values()]
+        processes = [p._process for p in executor._busy]
         assert executor.room() == []
     assert not any(process.is_alive() for process in processes)
 

@@ -87,9 +87,9 @@ def test_a_process_that_did_one_of_the_group_gets_the_next(tmp_path):
         assert executor.room() == ["", ""]
         for run in (first, second):
             executor.submit(Task(run, store, simulate))
-        before = {process.group: process for process in executor._busy.values()}
+        before = {worker.affinity: worker for worker in executor._busy}
         while len(executor.room()) < 2:
             executor.completed(lambda run_id, done, total: None)
         executor.submit(Task(replace(first, run_id="another"), store, simulate))
-        assert list(executor._busy.values()) == [before[first.group]]
+        assert list(executor._busy) == [before[first.group]]
         assert executor.room() == [second.group]
