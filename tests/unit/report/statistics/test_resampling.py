@@ -122,3 +122,8 @@ def test_too_little_to_resample_is_refused() -> None:
         s.job_bootstrap([1.0, 2.0], ["a"])
     with pytest.raises(ValueError, match="finite"):
         s.block_bootstrap([1.0, math.nan, 2.0])
+
+
+def test_a_block_is_at_most_three_times_the_root_of_the_length() -> None:
+    """The autocovariances of a differenced series sum to zero, which makes the optimal length unbounded."""
+    assert s.block_length(np.diff(np.random.default_rng(0).normal(size=401))) == 3 * 20
