@@ -12,6 +12,7 @@ from ksched.objects import Node, Pod, default, parse
 from ksched.objects.core.tolerations import parse_taint, parse_toleration
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import with_well_known_labels
+from ksched.objects.resources import is_extended
 from ksched.tables import NodeTable, PodView
 
 Amount = str | int | float
@@ -127,7 +128,9 @@ def make_pod(
     """
     asked = {"cpu": cpu, "memory": memory, GPU_MILLI: gpu_milli, **(requests or {})}
     containers: list[dict[str, Any]] = [{"name": f"c{i}", "image": image} for i, image in enumerate(images)]
-    containers[0]["resources"] = {"requests": {r: str(a) for r, a in asked.items() if a is not None}}
+    amounts = {name: str(amount) for name, amount in asked.items() if amount is not None}
+    limits = {name: amount for name, amount in amounts.items() if is_extended(name)}  # the api-server requires them
+    containers[0]["resources"] = {"requests": amounts} | ({"limits": limits} if limits else {})
     ports = [{"containerPort": port, "hostPort": port} for port in host_ports]
     if ports:
         containers[0]["ports"] = ports
