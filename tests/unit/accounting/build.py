@@ -13,13 +13,26 @@ REQUESTS = {"cpu_milli": 1000, "memory_b": 1, "gpu_milli": 0}
 _EVENTS = ("create", "scheduled", "running", "finished", "deleted", "end", "stopped")
 POD = {
     **dict.fromkeys(("job", "workload", "pod"), "a"),
-    **{"replica": 0, "index": 0, "node": "n0", "outcome": "bound", "reason": None, "useful_s": 0, "wasted_s": 0},
+    "replica": 0,
+    "index": 0,
+    "node": "n0",
+    "outcome": "bound",
+    "reason": None,
+    "useful_s": 0,
+    "wasted_s": 0,
     **{f"t_{event}": None for event in _EVENTS},
     **REQUESTS,
 }
 REPLICA = {
-    **{"job": "a", "workload": "a", "replica": 0, "t_submit": 0, "t_end": None},
-    **{"state": None, "reason": None, "nominal_s": 50, **REQUESTS},
+    "job": "a",
+    "workload": "a",
+    "replica": 0,
+    "t_submit": 0,
+    "t_end": None,
+    "state": None,
+    "reason": None,
+    "nominal_s": 50,
+    **REQUESTS,
 }
 
 

@@ -1,0 +1,110 @@
+"""The columns of the job table, as a policy reads them over time."""
+
+from ast import literal_eval
+from math import inf
+
+import pytest
+
+from tests.unit.experiments.small import S, columns, make_trace, run_one
+from tests.unit.framework.jobs.scripted import Scripted, gang, nodes, pod
+
+
+def fill(plan, jobs):
+    plan.fill(plan.order)
+
+
+def read(*names):
+    return lambda plan, jobs: [getattr(jobs, name).tolist() for name in names]
+
+
+def test_service_counts_the_gpus_of_all_pods_or_else_their_cores():
+    script = Scripted(nodes(16, gpus=8))
+    script.ask(fill, *gang("a", 3, 3), *gang("b", 1, 1, 1, gpu_milli=2000))
+    script.wait(9)
+    found = script.ask(read("submit_s", "size", "gpus", "ran_s", "done_s", "service"), pod("c"))
+    assert found == [[1, 1, 11], [2, 3, 0], [0, 2, 0], [10, 10, 0], [10, 10, 0], [2 * 3 * 10, 3 * 2 * 10, 0]]
+
+
+def test_estimates_fall_back_to_the_requested_time_and_count_down():
+    def timed(name, **seconds):
+        return pod(name, annotations={f"ksched.dev/{key}-run-s": str(value) for key, value in seconds.items()})
+
+    script = Scripted(nodes(4))
+    script.ask(fill, timed("a", estimated=30, requested=60), timed("b", requested=60), timed("c", estimated=2))
+    script.wait(4)
+    found = script.ask(read("requested_s", "estimate_s", "left_s"), pod("d"))
+    assert found == [[60, 60, inf, inf], [30, 60, 2, inf], [25, 55, 0, inf]]
+
+
+def test_a_job_stalls_if_a_filter_rejects_what_the_plan_admitted():
+    script = Scripted(nodes(4), pod("a", 1, "n0", host_ports=[80]))
+    script.ask(fill, pod("b", host_ports=[80]))
+    assert script.ask(read("stalled", "running"), pod("c")) == [[False, True, False], [True, False, False]]
+
+
+def test_a_policys_memory_follows_its_jobs_while_the_table_grows():
+    def count(plan, jobs):
+        calls = plan.memory("calls", 10)
+        calls += 1
+        return calls.tolist()
+
+    script = Scripted(nodes(1))
+    script.ask(count, pod("a"))
+    assert script.ask(count, *(pod(f"b{number}") for number in range(20))) == [12] + [11] * 20
+
+
+class Reporter:
+    """Runs the newest job first, and reports what it sees as the reason for which a huge job waits."""
+
+    name = "Reporter"
+    reads_completed_jobs = True
+
+    def plan_jobs(self, plan, jobs, nodes):
+        huge, done = jobs.request("cpu") > 1000, jobs.completed
+        rows = zip(done.submit_s, done.end_s, done.run_s, done.pods, done.request("cpu"), strict=True)
+        plan.hold(huge, repr((jobs.done_s[~huge].round(6).tolist(), [tuple(map(float, row)) for row in rows])))
+        plan.fill((-jobs.id).argsort(), preempt=True)
+
+
+def reports(folder, pods, machines=({},), **keys):
+    """Return, by time, the last ``done_s`` and completed jobs that the policy saw."""
+    make_trace(folder, [*pods, {"workload_id": 99, "cpu_milli": 9000.0}], machines, gangs=True)
+    replay = {"mode": "timestamp", "expand": "pods", "horizon": "200s"}
+    output = run_one(folder, replay, policy={"plugins": [f"{__name__}:Reporter"]}, **keys)
+    events = columns(output, "job_events", "t_us", "reason")
+    return {t_us / S: literal_eval(reason) for t_us, reason in events if (reason or "").startswith("([")}
+
+
+@pytest.mark.parametrize(
+    ("keys", "kept"),
+    [
+        ({"on_preemption": "restart"}, 0),
+        ({"on_preemption": "restart", "faults": {"checkpoints": [{"every": "20s", "restart": "3s"}]}}, 20 - 3),
+        ({"on_preemption": "resume", "job_overheads": {"suspend": "4s"}}, 30 - 4),
+    ],
+)
+def test_a_preempted_job_keeps_the_progress_that_the_rule_allows(tmp_path, keys, kept):
+    seen = reports(tmp_path, [{"run_us": 100 * S}, {"t_submit": 30 * S}], **keys)
+    short, long = (30, 40, 10, 1, 1000), (0, 140 - kept, 130 - kept, 1, 1000)
+    assert (seen[40], seen[140 - kept]) == (([kept], [short]), ([], [short, long]))
+
+
+def test_a_gang_with_a_deleted_member_has_not_completed(tmp_path):
+    members = [{"workload_id": 0, "run_us": 50 * S}, {"workload_id": 0, "index": 1, "run_us": None, "t_end": 20 * S}]
+    seen = reports(tmp_path, [*members, {"t_submit": 60 * S}], [{}, {}], cluster={"full_model": True})
+    assert seen[70] == ([], [(60, 70, 10, 1, 1000)])
+
+
+def test_a_long_backlog_starts_as_soon_as_there_is_room(tmp_path):
+    make_trace(tmp_path, [{}] * 30, [{}, {}])
+    output = run_one(tmp_path, {"mode": "timestamp"}, policy={"plugins": ["Fifo"]})
+    assert columns(output, "jobs", "wait_s") == [(10 * (number // 2),) for number in range(30)]
+
+
+def test_claimed_gpus_count_as_capacity(tmp_path):
+    """Three GPUs hold one job of two, and the job of one beside it."""
+    pods = [{"cpu_milli": 100.0, "gpu_count": count, "gpu_milli": 1000} for count in (2, 2, 1)]
+    make_trace(tmp_path, pods, [{"gpu_count": 3}])
+    output = run_one(tmp_path, {"mode": "timestamp", "gpus": "claims"}, policy={"plugins": ["Fifo"]})
+    assert columns(output, "jobs", "wait_s") == [(0,), (10,), (0,)]
+    assert columns(output, "pods", "attempts") == [(1,)] * 3
