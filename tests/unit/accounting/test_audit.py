@@ -39,9 +39,9 @@ def test_a_node_may_be_full_but_not_fuller(node, column, half, message):
         audit(tables_of((0, 10, pod), (3, 20, pod | {column: half + 1})), submitted=2)
 
 
-def test_pod_slots_are_counted():
-    with pytest.raises(AccountingError, match="3 of 2 pod slots at 2 s"):
-        audit(tables_of((0, 9, {}), (1, 9, {}), (2, 9, {})), submitted=3)
+def test_pod_slots_are_counted_and_only_the_first_excess_is_named():
+    with pytest.raises(AccountingError, match="3 of 2 pod slots at 2 s\n"):
+        audit(tables_of((0, 9, {}), (1, 9, {}), (2, 9, {}), (3, 9, {})), submitted=4)
 
 
 def test_gpus_are_not_checked_on_a_node_that_offers_none():

@@ -3,7 +3,7 @@
 import numpy as np
 import pyarrow as pa
 
-from ksched.accounting.arrays import NEVER, Groups, encoded
+from ksched.accounting.arrays import NEVER, Groups, encoded, positions
 from ksched.accounting.tables import job_table, replica_rows
 from tests.unit.accounting.build import POD, REPLICA, attempt, replicas_of, table, values
 
@@ -88,3 +88,9 @@ def test_reductions_by_group_including_an_empty_one():
 def test_texts_are_numbered_across_chunks():
     codes, distinct = encoded(pa.chunked_array([["b", "a"], ["c", "b"]]))
     assert (codes.tolist(), distinct.to_pylist()) == ([0, 1, 2, 0], ["b", "a", "c"])
+
+
+def test_groups_of_a_text_and_a_number_are_distinct_pairs():
+    groups = Groups.of(pa.array(list("aabbcca")), np.array([2, 0, 1, 0, 2, 0, 2]))
+    assert (groups.codes.tolist(), groups.count) == ([0, 1, 2, 3, 4, 5, 0], 6)
+    assert positions(pa.array(["b", "x", None]), pa.array(["a", "b"])).tolist() == [1, -1, -1]

@@ -11,6 +11,7 @@ import pytest
 from ksched.errors import InputError
 from ksched.traces import from_jobs
 from ksched.traces.jobs.table_files import as_parquet
+from ksched.traces.jobs.usual_columns import UNITS
 
 S = 1_000_000
 NODES = {"name": ["n"], "count": [4], "cpu": [64], "mem_gb": [128], "gpu": [8]}
@@ -208,3 +209,45 @@ def workbook(path, *rows):
 def test_numbers_pasted_as_text_decide_the_decimal_mark_of_a_workbook(tmp_path, cells, seconds):
     path = workbook(tmp_path / "jobs.xlsx", ("submit", "run_s"), *((0, cell) for cell in cells))
     assert pods(from_jobs(path), "run_us") == [value * S for value in seconds]
+
+
+def test_every_spelling_of_a_unit_has_its_size():
+    for unit in UNITS["memory"]:
+        trace = from_jobs({"submit": [0], "run": 60, "memory": 3}, NODES, units={"memory": unit})
+        assert pods(trace, "memory_b") == [3 * 1024 ** "bkmgt".index(unit[0])], unit
+    seconds = {"n": 1e-9, "u": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+    for unit in UNITS["duration"]:
+        size = next(size for prefix, size in seconds.items() if unit.startswith(prefix))
+        trace = from_jobs({"submit": [0], "run": 3000}, NODES, units={"run": unit})
+        assert pods(trace, "run_us") == [round(3000 * size * S)], unit
+
+
+@pytest.mark.parametrize("per_second", [1, 10**3, 10**6, 10**9])
+def test_the_unit_of_a_unix_time_follows_from_its_size(per_second):
+    trace = from_jobs({"submit": [1_772_000_000 * per_second, 1_772_000_064 * per_second], "run_s": 60})
+    assert (trace.manifest.epoch_unix_us, pods(trace, "t_submit")) == (1_772_000_000 * S, [0, 64 * S])
+
+
+def test_beside_a_full_clock_a_short_one_is_minutes_and_seconds():
+    trace = from_jobs({"submit": [0, 0, 0], "run": ["1:02:03", "5:30", "2-01:00:00"]})
+    assert pods(trace, "run_us") == [3723 * S, 330 * S, 49 * 3600 * S]
+
+
+def test_rows_that_end_as_they_start_do_not_decide_the_unit_of_run_times():
+    trace = from_jobs({"start": [10, 10, 10], "end": [10, 10, 130], "run": [5, 5, 2]})
+    assert pods(trace, "run_us") == [300 * S, 300 * S, 120 * S]
+
+
+def test_the_memory_of_a_gpu_is_not_compared_with_the_cores():
+    trace = from_jobs({"submit": [0], "run": 60}, {"cpu": [256], "memory": 512, "gpu": 1, "gpu_memory": 16})
+    assert trace.nodes.select(["memory_b", "gpu_mem_b"]).to_pylist() == [{"memory_b": 2**39, "gpu_mem_b": 2**34}]
+
+
+def test_two_gpu_types_on_a_node_are_counted_apart():
+    nodes = {"NODELIST": ["a", "b"], "CPUS": 8, "GRES": ["gpu:t4:1,gpu:a100:2", "gpu:t4:4"]}
+    found = from_jobs({"submit": [0], "run": 60}, nodes).nodes
+    assert found["gpu_count"].to_pylist() == [3, 4]
+    assert [{one["name"]: one["qty"] for one in row} for row in found["extended"].to_pylist()] == [
+        {"gpu.ksched.dev/t4": 1, "gpu.ksched.dev/a100": 2},
+        {"gpu.ksched.dev/t4": 4},
+    ]

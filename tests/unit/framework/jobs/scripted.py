@@ -18,15 +18,19 @@ def gang(name, *cpus, least=None, on=(), **keys):
 
 
 class Scripted:
-    """A cluster in which nothing starts unless a function given to :meth:`ask` plans it."""
+    """A cluster in which nothing starts unless a function given to :meth:`ask` plans it.
 
-    def __init__(self, machines, *running, declares=None, **keys):
+    The policy's class has the attributes that it ``declares``. If it ``returns``, the function's result is its sizes.
+    """
+
+    def __init__(self, machines, *running, declares=None, returns=False, **keys):
         self._question, self._answers = None, []
 
         def plan_jobs(_, plan, jobs, nodes):
             question, self._question = self._question, None
             if question:
                 self._answers.append(question(plan, jobs))
+            return self._answers[-1] if question and returns else None
 
         policy = type("Script", (), {"name": "Script", "plan_jobs": plan_jobs, **(declares or {})})
         self.cluster = Cluster(machines, plugins=[*keys.pop("plugins", ()), policy], **keys)

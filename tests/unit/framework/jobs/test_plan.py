@@ -1,5 +1,7 @@
 """What a plan answers and decides, on clusters small enough to count by hand."""
 
+from textwrap import dedent
+
 import numpy as np
 import pytest
 
@@ -217,3 +219,62 @@ def test_a_shortage_counts_the_device_of_a_suspended_job():
     script.ask(start_last, pod("a", gpu_milli=600))
     with pytest.raises(PluginError, match="1 of 2 pods fit"):
         script.ask(replace, *gang("b", 1, 1, gpu_milli=600))
+
+
+def test_a_gang_of_unequal_pods_stops_at_the_first_that_does_not_fit():
+    script = Scripted(nodes(4))
+    assert script.ask(lambda plan, jobs: (plan.start(0), plan.sizes[0]), *gang("a", 1, 9, 1, least=1)) == (True, 1)
+
+
+@pytest.mark.parametrize(("head_of_line", "started"), [(True, []), (False, [2])])
+def test_a_stalled_job_blocks_the_head_of_the_line(head_of_line, started):
+    script = Scripted(nodes(4), pod("a", 1, "n0", host_ports=[80]))
+    script.ask(start_last, pod("b", host_ports=[80]))
+    assert script.ask(lambda plan, jobs: plan.fill(plan.order, head_of_line=head_of_line), pod("c")) == started
+
+
+def test_a_victim_stays_if_a_later_preemption_leaves_room_for_it():
+    """The first new job displaces b. The second displaces a, and needs only two of its three CPUs."""
+    script = Scripted(nodes(4), pod("a", 3, "n0"), pod("b", 1, "n0"))
+    script.ask(lambda plan, jobs: plan.fill([2, 3, 0, 1], preempt=True), pod("x", 1), pod("y", 2))
+    assert list(script.placed()) == ["b", "x", "y"]
+
+
+def test_a_job_that_a_disruption_budget_protects_is_displaced_last():
+    budget = """
+    apiVersion: policy/v1
+    kind: PodDisruptionBudget
+    metadata: {name: b}
+    spec: {minAvailable: 1, selector: {matchLabels: {app: b}}}
+    """
+    script = Scripted(nodes(3), *(pod(name, 1, "n0", labels={"app": name}) for name in "abc"))
+    script.cluster.apply(dedent(budget))
+    assert script.ask(lambda plan, jobs: plan.outranked(3).tolist(), pod("d", priority=1)) == [2, 0, 1]
+
+
+def test_filters_judge_a_node_without_the_jobs_that_the_plan_suspends():
+    def replace(plan, jobs):
+        before = plan.start(1, among=[True])
+        plan.suspend(0)
+        return before, plan.start(1, among=[True])
+
+    script = Scripted(nodes(4), pod("a", 1, "n0", host_ports=[80]))
+    assert script.ask(replace, pod("b", host_ports=[80])) == (False, True)
+    assert script.placed() == {"b": "n0"}
+
+
+def test_returned_sizes_suspend_and_start_jobs_but_leave_the_held_ones():
+    def sizes(plan, jobs):
+        plan.hold(3, "quota")
+        return np.array([0, 1, 2, 1])
+
+    script = Scripted(nodes(8), pod("a", 1, "n0"), pod("b", 1, "n0"), returns=True)
+    script.ask(sizes, *gang("c", 1, 1, 1, least=1), pod("d"))
+    assert list(script.placed()) == ["b", "c-0", "c-1"]
+
+
+def test_returned_sizes_place_the_jobs_with_gpus_first():
+    """Placed first, the other job would take the smaller node, which has the only GPU."""
+    script = Scripted([make_node("n0", cpu=2, gpus=1), make_node("n1", cpu=4)], returns=True)
+    script.ask(lambda plan, jobs: ~jobs.running, pod("a", 2), pod("b", 1, gpu_milli=1000))
+    assert script.placed() == {"a": "n1", "b": "n0"}

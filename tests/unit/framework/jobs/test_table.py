@@ -108,3 +108,37 @@ def test_claimed_gpus_count_as_capacity(tmp_path):
     output = run_one(tmp_path, {"mode": "timestamp", "gpus": "claims"}, policy={"plugins": ["Fifo"]})
     assert columns(output, "jobs", "wait_s") == [(0,), (10,), (0,)]
     assert columns(output, "pods", "attempts") == [(1,)] * 3
+
+
+def test_a_job_keeps_its_time_on_nodes_across_a_suspension(tmp_path):
+    """The first job runs from 5 to 5.5 s, too briefly for a checkpoint, and again from 15.5 s."""
+    pods = [{"t_submit": 5 * S}, {"t_submit": 11 * S // 2}]
+    seen = reports(tmp_path, pods, on_preemption="restart", faults={"checkpoints": [{"every": "2s"}]})
+    assert seen[15.5][0] == [0]
+    assert seen[25.5][1] == [(5.5, 15.5, 10, 1, 1000), (5, 25.5, 10.5, 1, 1000)]
+
+
+def test_ids_count_the_jobs_in_order_of_submission():
+    assert Scripted(nodes(4), *gang("b", 1, 1)).ask(read("id", "name"), pod("a")) == [[0, 1], ["b", "pod/a"]]
+
+
+def test_a_waiting_gang_starts_when_the_last_node_that_it_needs_is_free(tmp_path):
+    waiting = [{"workload_id": 2, "index": index, "t_submit": S} for index in range(2)]
+    make_trace(tmp_path, [{}, {"run_us": 20 * S}, *waiting], [{}, {}], gangs=True)
+    output = run_one(tmp_path, {"mode": "timestamp"}, policy={"plugins": ["Fifo"]})
+    assert columns(output, "jobs", "wait_s") == [(0,), (0,), (19,)]
+
+
+class Successors:
+    name = "Successors"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.hold(0, repr([tuple(job) for job in jobs.successors(jobs.name[0])]))
+
+
+def test_a_successor_has_the_estimate_of_its_longest_pod(tmp_path):
+    later = [{"workload_id": 1, "index": index, "run_us": run} for index, run in enumerate((S // 2, S // 4))]
+    make_trace(tmp_path, [{}, *later], deps={1: [0]})
+    replay = {"mode": "timestamp", "estimates": "run-time", "horizon": "1s"}
+    output = run_one(tmp_path, replay, policy={"plugins": [f"{__name__}:Successors"]})
+    assert columns(output, "job_events", "reason")[-1] == (repr([("w1", 0.5, 2)]),)

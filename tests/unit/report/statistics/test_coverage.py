@@ -135,3 +135,15 @@ def test_the_table_of_waits_shows_percentages(monkeypatch: pytest.MonkeyPatch) -
     lines = coverage.wait_table()
     assert lines[2] == f"| 75% load, sigma 1 | 8 draws | 50% |{' 80 / 95 / 100 |' * 3} 2.5% |"
     assert lines[4] == "| 75% load, sigma 1 | 8 windows | 50% | - | - | - | 2.5% |"
+
+
+def test_the_table_of_stops_has_a_row_for_each_distribution_and_minimum(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coverage, "stopping_coverage", lambda _, least, **__: (0.925, 2 * least))
+    rows = [f"| {one.name} | {least} | 92.5 % | {2 * least}.0 |" for one in DISTRIBUTIONS for least in coverage.LEAST]
+    assert coverage.stopping_table()[2:] == rows
+
+
+def test_the_queues_are_what_their_names_say() -> None:
+    for name, queue in coverage.QUEUES.items():
+        load = "load varies" if queue.load_sigma else f"{queue.load:.0%} load"
+        assert name == f"{load}, sigma {queue.size_sigma:g}"

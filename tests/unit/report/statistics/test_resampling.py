@@ -127,3 +127,10 @@ def test_too_little_to_resample_is_refused() -> None:
 def test_a_block_is_at_most_three_times_the_root_of_the_length() -> None:
     """The autocovariances of a differenced series sum to zero, which makes the optimal length unbounded."""
     assert s.block_length(np.diff(np.random.default_rng(0).normal(size=401))) == 3 * 20
+
+
+def test_a_correlation_that_never_fades_is_summed_over_the_longest_window() -> None:
+    """An alternating series has the autocovariance (-1)^k (n - k) / n, and its window is sqrt(n) + 5 lags."""
+    terms = {k: min(1, 2 * (1 - k / 15)) * (-1) ** k * (100 - k) / 100 for k in range(1, 16)}
+    g, d = 2 * sum(k * term for k, term in terms.items()), 4 / 3 * (1 + 2 * sum(terms.values())) ** 2
+    assert s.block_length([1, -1] * 50) == min(30, round((2 * g**2 / d * 100) ** (1 / 3)))

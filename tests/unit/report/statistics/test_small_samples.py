@@ -31,3 +31,19 @@ def test_ranks_need_one_workload():
     assert s.average_ranks([[5, 7]], better="higher").tolist() == [2, 1]
     with pytest.raises(ValueError, match="two or more policies"):
         s.average_ranks(np.empty((0, 2)), better="higher")
+
+
+def test_two_jobs_can_be_resampled():
+    """A quarter of the resamples hold only the first job, and a quarter only the second."""
+    assert s.job_bootstrap([1, 5], resamples=200)[:3] == (3, 1, 5)
+
+
+def test_a_constant_difference_has_no_spread_to_plan_with():
+    note = s.power_note([2, 3], [1, 2])
+    assert (note.sd, note.needed, note.note) == (0, None, "no spread between pairs")
+
+
+@pytest.mark.parametrize(("width", "needed"), [(3.19, 4), (3.18, 5), (2.49, 5), (2.48, 6)])
+def test_the_replicates_needed_follow_the_table_of_students_t(width, needed):
+    """With a standard deviation of 1, four values give a width of 2 * 3.182 / 2, and five 2 * 2.776 / sqrt(5)."""
+    assert s.enough([-1, 0, 1], width, least=2).needed == needed
