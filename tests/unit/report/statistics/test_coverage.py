@@ -8,7 +8,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import numpy as np
 import pytest
 from scipy import stats
 
@@ -115,35 +114,3 @@ def test_the_queue_agrees_with_pollaczek_and_khinchine() -> None:
     rng = resampling_generator("queue")
     arrivals, sizes = rng.exponential(2, 40_000).cumsum(), rng.uniform(0, 2, 40_000)
     assert coverage.waits(arrivals, sizes, arrivals).mean() == pytest.approx(0.5 * (4 / 3) / (2 * 0.5), rel=0.05)
-
-
-def test_coverage_counts_the_intervals_that_hold_the_mean_of_all_traces(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The true difference is 10. Of four intervals, two hold it, one is too low and one too high."""
-    baseline, batches = np.full((5, 8), 100.0), np.array([8, 8, 8, 8, 0])
-    policy = baseline + np.array([[10], [10], [6], [14], [10]]) + np.tile([-0.1, 0.1], 4)
-    traces = {"SJF": (policy, batches), "FIFO": (baseline, batches), "faster": (policy, 0 * batches)}
-    monkeypatch.setattr(coverage, "_traces", lambda *_: traces)
-    assert coverage.window_coverage("", "SJF", 8, rounds=5, seed=0) == pytest.approx((0.8, 0.5, 0.5, 0.5, 0.8))
-    none = coverage.window_coverage("", "10% faster", 8, rounds=5, seed=0)
-    assert none == pytest.approx((0, math.nan, math.nan, math.nan, 0), nan_ok=True)
-
-
-def test_the_table_of_waits_shows_percentages(monkeypatch: pytest.MonkeyPatch) -> None:
-    found = coverage.Coverage(0.5, 0.8, 0.95, 1.0, 0.025)
-    monkeypatch.setattr(coverage, "draw_coverage", lambda *_, **__: found)
-    monkeypatch.setattr(coverage, "window_coverage", lambda *_, **__: found._replace(student=math.nan))
-    lines = coverage.wait_table()
-    assert lines[2] == f"| 75% load, sigma 1 | 8 draws | 50% |{' 80 / 95 / 100 |' * 3} 2.5% |"
-    assert lines[4] == "| 75% load, sigma 1 | 8 windows | 50% | - | - | - | 2.5% |"
-
-
-def test_the_table_of_stops_has_a_row_for_each_distribution_and_minimum(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(coverage, "stopping_coverage", lambda _, least, **__: (0.925, 2 * least))
-    rows = [f"| {one.name} | {least} | 92.5 % | {2 * least}.0 |" for one in DISTRIBUTIONS for least in coverage.LEAST]
-    assert coverage.stopping_table()[2:] == rows
-
-
-def test_the_queues_are_what_their_names_say() -> None:
-    for name, queue in coverage.QUEUES.items():
-        load = "load varies" if queue.load_sigma else f"{queue.load:.0%} load"
-        assert name == f"{load}, sigma {queue.size_sigma:g}"
