@@ -30,3 +30,24 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      # Stored results are compared byte for byte.
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+          cache: pip
+      - run: python -m pip install -q -e ".[test]"
+      - run: python -m pytest -q -n auto --dist loadfile
+      - run: ksched compare experiments/quickstart/experiment.yaml
