@@ -103,8 +103,8 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
             values = getattr(jobs, name) / (1000 if name == "cpu" else 1)
             if (values > 0).any() and _scaled_unit(name, values[values > 0]):
                 what, others = ("cores", ("%", "millicores")) if name == "cpu" else ("GPUs", ("%", "milli"))
-                median = f"{np.median(values[values > 0]):,.0f} {what}"
-                text = f"the median request is {median} ({taken.column}); if it has another unit"
+                usual = f"{np.median(values[values > 0]):,.0f} {what}"
+                text = f"the median request is {usual} ({taken.column}); if it has another unit"
                 yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates

@@ -171,7 +171,7 @@ def _pbs(view: _SystemTable) -> None:
         if meaning != "pods" and meaning in view.table.columns and not is_chosen:
             view.table.totals.add(meaning)
 
-    nodes = _first(number("hosts"), number("nodect"), chunks("nodes", None, 1), chunks("select", None, 1))
+    nodes = _first(number("hosts"), chunks("nodect", None, 1), chunks("nodes", None, 1), chunks("select", None, 1))
     # Torque may report a default of one CPU beside a request by node.
     by_node = np.fmax(chunks("nodes", "ppn", 1), np.fmax(number("ncpus"), number("procs")))
     cpus = _first(number("slots"), by_node, chunks("select", "ncpus", 1))
@@ -184,7 +184,7 @@ def _pbs(view: _SystemTable) -> None:
         derive("memory", "mem pmem select", memory, "b")
     elif "memory" not in view.table.columns:
         view.table.totals.add("memory")
-    gpus = _first(number("ngpus"), chunks("nodes", "gpus"), chunks("select", "ngpus"))
+    gpus = _first(number("ngpus"), chunks("nodes", "gpus?"), chunks("select", "ngpus"))
     derive("gpu", "ngpus nodes select", gpus, "gpus")
 
 
@@ -238,8 +238,15 @@ def _htcondor(view: _SystemTable) -> None:
         view.table.consumed -= set(view.keys("CompletionDate"))
 
 
+def _shared_gpus(view: _SystemTable) -> None:
+    """Multiply the number of GPUs by the share of each."""
+    share = view.checked("gpu_milli") / 1000
+    view.derive("gpu", ["num_gpu", "gpu_milli"], view.checked("num_gpu") * np.where(share > 0, share, 1), "gpus")
+
+
 _REQUESTS: dict[str, Callable[[_SystemTable], None]] = {
     "pbs": _pbs,
     "grid_engine": _grid_engine,
     "htcondor": _htcondor,
+    "shared_gpus": _shared_gpus,
 }

@@ -104,6 +104,14 @@ Alibaba's GPU trace of 2020:
   units: {cpu: "%", gpu: "%", memory: gb}
   misleading: [gpu_type]
 
+# README.md of cluster-trace-gpu-v2023 there
+Alibaba's GPU trace of 2023:
+  signs: [[num_gpu, gpu_milli, cpu_milli]]
+  note: gpu_milli is the share of each of a pod's GPUs
+  columns: {state: [pod_phase]}
+  requests: shared_gpus
+  misleading: []
+
 # schema.csv of cluster-trace-v2017 and schema.txt of cluster-trace-v2018 there
 Alibaba's batch traces:
   signs: [[plan_cpu, plan_mem, instance_num], [plan_cpu, plan_mem, task_type], [plan_cpu, plan_mem, create_timestamp]]

@@ -20,7 +20,7 @@ from ksched.objects import Node, Pod
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
 from ksched.objects.manifests import parse
 from ksched.traces.build import table_of
-from ksched.traces.jobs import from_jobs
+from ksched.traces.jobs.from_jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned

@@ -80,6 +80,8 @@ def test_alibaba_counts_in_percent():
     assert totals(from_jobs([task | {"inst_num": 2, "plan_mem": 16, "plan_gpu": 100}])) == [(2, 4, 32, 2, 30)]
     chosen = from_jobs([task | {"instance_num": 3, "plan_mem": 0.39}], columns={"cpu": "plan_cpu"})
     assert totals(chosen)[0][1] == 6
+    pod = {"creation_time": 0, "deletion_time": 30, "cpu_milli": 2000, "num_gpu": 8, "gpu_milli": 1000}
+    assert totals(from_jobs([pod])) == [(1, 2, 0, 8, 30)]
 
 
 def table(**columns):
