@@ -9,7 +9,7 @@ import numpy as np
 
 from ksched._compat.deprecation import added_to
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method
+from ksched.framework.protocols import has_method, is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched_plugins.compat.pod_hooks import OrderHooks, former_hook, order_by_key
@@ -25,6 +25,9 @@ class _JobOrder(OrderHooks, JobOrder):
 
     @wraps(_plan_jobs)
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        if is_shipped(self):
+            _plan_jobs(self, plan, jobs, nodes)
+            return
         if has_method(self, "pre_enqueue") and plan.waiting.any():
             for pod in (pod for row in jobs.changed.tolist() for pod in jobs.record(row).held_back()):
                 self.pre_enqueue(pod)  # type: ignore[attr-defined]  # a subclass may prepare its ranks there

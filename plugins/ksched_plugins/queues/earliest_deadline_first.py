@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from math import inf
 
+from ksched.framework import JobPlan, JobTable
 from ksched.tables import PodView
+from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder
 
 
@@ -19,3 +21,6 @@ class EarliestDeadlineFirst(JobOrder):
 
     def rank(self, pod: PodView, ran_s: float) -> float:
         return inf if pod.deadline_s is None else pod.deadline_s
+
+    def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
+        return jobs.deadline_s

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
 from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder
 
 
@@ -24,8 +23,8 @@ class Fifo(JobOrder):
         """Rank all jobs equally, so that submission time decides."""
         return 0.0
 
-    def _job_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
-        return np.zeros(len(jobs)) if type(self) is Fifo else super()._job_ranks(plan, jobs)
+    def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
+        return np.zeros(len(jobs))
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         super().plan_jobs(plan, jobs, nodes)

@@ -71,8 +71,22 @@ class JobOrder:
         """Return the ``ran_s`` that jobs are ranked with."""
         return jobs.ran_s
 
+    def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray | None:
+        """Return :meth:`rank` of all jobs as an array expression, if there is one. It is not used for subclasses."""
+        return None
+
     def _job_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
-        """Return all ranks, asking again for those whose run time has changed."""
+        """Return all ranks. Without preemption, a job that does not wait keeps its last one."""
+        column = self._rank_column(plan, jobs) if is_shipped(self) else None
+        if column is None:
+            return self._ask_for_ranks(plan, jobs)
+        if self._args.preempt:
+            return column
+        np.copyto(ranks := plan.memory("rank"), column, where=plan.waiting)
+        return ranks
+
+    def _ask_for_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
+        """Call :meth:`rank` for the jobs whose run time has changed."""
         ranks, ranked_at = plan.memory("rank"), plan.memory("ranked at", np.nan)
         stale = ((ranked_at != self._run_times(jobs)) | self.order_changes) & (plan.waiting | self._args.preempt)
         for row in stale.nonzero()[0].tolist():

@@ -9,9 +9,11 @@ import numpy as np
 from pydantic import Field, field_validator
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import FloatArray, IntArray
 from ksched_plugins.queues.job_order import PREEMPT, JobOrder, OrderArgs
-from ksched_plugins.queues.job_size import job_size
+from ksched_plugins.queues.job_size import job_size, job_sizes
 
 
 class LeastAttainedServiceArgs(OrderArgs):
@@ -53,6 +55,10 @@ class LeastAttainedService(JobOrder):
         """Return the index of the job's queue."""
         return bisect_right(self._thresholds, (ran_s + 1e-7) * job_size(pod))  # despite rounding
 
+    def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
+        service = (jobs.ran_s + 1e-7) * job_sizes(plan, jobs)
+        return np.array(self._thresholds).searchsorted(service, "right").astype(np.float64)
+
     def falls_behind_in(self, pod: PodView, ran_s: float, rank: float) -> float | None:
         """Return the seconds until the job passes that queue's threshold."""
         if rank >= len(self._thresholds):
@@ -64,7 +70,7 @@ class LeastAttainedService(JobOrder):
             super().plan_jobs(plan, jobs, nodes)
             return
         queues, previous, turns = self._job_ranks(plan, jobs), plan.memory("queue", -1), plan.memory("turn")
-        entered = np.flatnonzero(queues != previous)
+        entered = (queues != previous).nonzero()[0]
         turns[entered], previous[:] = self._turns + np.arange(len(entered)), queues
         self._turns += len(entered)
         order = np.lexsort((turns, queues, -jobs.priority))
@@ -72,7 +78,20 @@ class LeastAttainedService(JobOrder):
         waiting = order[plan.sizes[order] == 0]
         turns[waiting] = self._turns + np.arange(len(waiting))
         self._turns += len(waiting)
-        for row in np.flatnonzero((plan.sizes > 0) & (queues < len(self._thresholds)) & self._args.preempt).tolist():
-            wait_s = self.falls_behind_in(jobs.pod(row), jobs.ran_s[row], queues[row])
-            if wait_s is not None and job_size(jobs.pod(row)):
-                plan.wake_at(plan.now_s + max(wait_s, 1e-6))
+        if self._args.preempt:
+            self._wake_at_threshold(
+                plan, jobs, ((plan.sizes > 0) & (queues < len(self._thresholds))).nonzero()[0], queues
+            )
+
+    def _wake_at_threshold(self, plan: JobPlan, jobs: JobTable, rows: IntArray, queues: FloatArray) -> None:
+        """Ask for a plan when the first of these running jobs falls to the next queue."""
+        sizes = job_sizes(plan, jobs)
+        rows = rows[sizes[rows] != 0]
+        if is_shipped(self):
+            thresholds = np.array(self._thresholds)[queues[rows].astype(np.intp)]
+            waits = (thresholds / np.maximum(sizes[rows], 1e-3) - jobs.ran_s[rows]).tolist()
+        else:
+            asked = (self.falls_behind_in(jobs.pod(row), jobs.ran_s[row], queues[row]) for row in rows.tolist())
+            waits = [wait_s for wait_s in asked if wait_s is not None]
+        if waits:
+            plan.wake_at(plan.now_s + max(min(waits), 1e-6))

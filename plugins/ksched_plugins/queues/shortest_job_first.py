@@ -5,13 +5,15 @@ from __future__ import annotations
 from math import inf
 from typing import Literal
 
+import numpy as np
 from pydantic import Field
 
-from ksched.framework import JobTable
+from ksched.framework import JobPlan, JobTable
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
+from ksched.tables.unknown_names import note
 from ksched_plugins.queues.job_order import JobOrder, OrderArgs
-from ksched_plugins.queues.job_size import job_size
+from ksched_plugins.queues.job_size import job_size, job_sizes
 
 
 class ShortestJobFirstArgs(OrderArgs):
@@ -49,3 +51,9 @@ class ShortestJobFirst(JobOrder):
             return inf
         left = max(estimate - ran_s, 0.0)
         return left * job_size(pod) if self._by_service else left
+
+    def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
+        left: FloatArray = np.maximum(jobs.gather("estimate_s") - jobs.done_s, 0.0)  # not the requested time
+        if left.item(left.argmax()) == inf:
+            note("estimate", "estimated_run_s")
+        return np.multiply(left, job_sizes(plan, jobs), out=left, where=left < inf) if self._by_service else left
