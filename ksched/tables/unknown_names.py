@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 Kind = Literal["resource", "label", "usage", "estimate"]
 
-_TABLES = ("ksched.tables", "ksched.framework.jobs.table", "functools")
-"""The modules between a plugin and :func:`note`; functools computes the cached columns."""
+_TABLES = ("ksched.tables", "ksched.framework.jobs.table")
+"""The modules between a plugin and :func:`note`."""
 _KUBERNETES = "ksched_plugins.kubernetes."
 """Its plugins read the labels that pods and volumes name, and those Kubernetes spreads pods over by default; and CPU
 and memory, whether a trace provides them or not."""

@@ -31,7 +31,7 @@ from ksched.objects import Condition, Pod
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel, Timer
-from ksched.tables import USAGE, PodView
+from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array
 
 if TYPE_CHECKING:
@@ -86,9 +86,7 @@ class JobLevel:
         self._arrived: dict[Job, None] = {}
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
-        self._planned_for: list[int] = []
-        self._as_planned: list[int] = []
-        """The version of the table at which the last plan is known to hold still."""
+        self._planned_for: list[int] = []  # the version of the table at the last plan
         self._timer: Timer | None = None
         self._plans = (0, 0, 0)
         """The current millisecond, the plans made in it, and their limit."""
@@ -133,8 +131,6 @@ class JobLevel:
         """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
         uid, node = new.metadata.uid or "", new.spec.node_name
         job = self._store.by_pod.get(uid)
-        if self._promise and (old.spec.containers is not new.spec.containers or new.status.reports_resources):
-            self._promise.free = None  # a resize may free capacity
         if job is None:
             if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
                 self._scheduler.queue.delete(uid)
@@ -156,7 +152,7 @@ class JobLevel:
         if (job := self._store.by_pod.get(uid)) is not None:
             if uid not in job.queued or job in self._stalled or not self.planner.allocates:
                 self.touch(job)
-            job.nodes[uid] = node
+            job.nodes[uid], job.placed = node, None
             job.queued.pop(uid, None)
 
     def remove(self, *pods: PodView, succeeded: bool = False) -> None:
@@ -176,8 +172,7 @@ class JobLevel:
             self.planner.leaving.pop(uid, None)
             self.reports.attempts.pop(uid, None)
         self._offered.clear()
-        if only_frees and self._promise is not None and self._promise.free is not None:
-            self._promise.release(pods)
+        if only_frees and self._promise is not None and self._promise.only_starts:
             self._check_capacity()
         else:
             self.replan()
@@ -271,7 +266,6 @@ class JobLevel:
         self._needs_plan = self._needs_check = False
         plan, jobs = self.make_plan(now)
         self._planned_for, planned_before = self._table_version(), self._planned_for
-        self._as_planned = self._planned_for
         self._count_plan(len(jobs))
         reserves = bool(planner.leaving or planner.starting)
         for row, change in plan.changes.items():
@@ -407,15 +401,14 @@ class JobLevel:
     def _confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
         """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
         capacity = self._capacity
-        if not start.is_reserved and self._as_planned == self._table_version():
+        if not start.is_reserved and self._planned_for == self._table_version():
             return True
-        free = usable = capacity.free()
-        shapes, limits = list(map(capacity.shape_of, pods)), None
-        is_uniform = shapes.count(shapes[0]) == len(shapes)
-        if start.is_reserved:
-            usable, _ = self.planner.free()
-            capacity.add(usable, capacity.placement(start.nodes, start.shapes))
-            usable = np.minimum(usable, free)
+        free, shapes, limits = capacity.free(), capacity.shapes_of(pods), None
+        if not start.is_reserved:
+            return len(capacity.fit(shapes, free)) == len(pods)
+        usable, is_uniform = self.planner.free()[0], shapes.count(shapes[0]) == len(shapes)
+        capacity.add(usable, capacity.placement(start.nodes, start.shapes))
+        usable = np.minimum(usable, free)
         if start.limits is not None:
             left = Counter(start.limits) - Counter(job.nodes.values())
             limits = np.array([left.get(name, 0) for name in capacity.table.node_names], dtype=np.int64)
@@ -425,7 +418,7 @@ class JobLevel:
         room = room if limits is None else np.minimum(room, limits)
         if room.sum() < len(pods):
             return False
-        if start.is_reserved and (not is_uniform or (room < capacity.room(shapes[0], free).clip(max=len(pods))).any()):
+        if not is_uniform or (room < capacity.room(shapes[0], free).clip(max=len(pods))).any():
             uids = [pod.uid for pod in pods]
             self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(room), uids, capacity.table)))
         return True
@@ -461,17 +454,7 @@ class JobLevel:
                     self.planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
             elif len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
                 self._needs_plan = True  # other jobs may fit now
-            elif self.planner.starting and not self._capacity.shares_gpus and nodes == sorted(start.nodes):
-                self._note_as_planned(start)
         self._limits.clear()
-
-    def _note_as_planned(self, start: Start) -> None:
-        """Let the plan hold still if the table has changed only by pods that went to the nodes planned for them."""
-        logs = self._capacity.table.logs
-        added = [len(start.nodes) if group == USAGE else 0 for group in logs]
-        expected = [position + count for position, count in zip(self._as_planned, added, strict=True)]
-        if len(set(start.shapes)) == 1 and expected == self._table_version():
-            self._as_planned = expected
 
     def _retry(self, uids: list[str]) -> None:
         self._scheduler.queue.activate(uids)

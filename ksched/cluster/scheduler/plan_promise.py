@@ -5,13 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from operator import add
+import numpy as np
 
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
-from ksched.tables import PodView
 
 
 class PlanPromise:
@@ -22,10 +20,8 @@ class PlanPromise:
         self._first_new = planner.store.next_id
         self._priority = plan.blocked_priority if len(planner.policies) == 1 else None
         self._blocked = None if self._priority is None or plan.blocked is None else jobs.record(plan.blocked)
-        self.free: list[int] | None = None
-        """At least the cluster's free total of each resource, if the policies only start jobs that fit."""
-        if trusts_capacity and plan.only_starts == len(planner.policies):
-            self.free = planner.capacity.totals(plan.free).tolist()
+        self.only_starts = trusts_capacity and plan.only_starts == len(planner.policies)
+        """Whether the policies change nothing until a waiting job may fit."""
 
     def only_waits(self, job: Job) -> bool:
         """Return whether a job has arrived behind one that blocks the queue."""
@@ -33,18 +29,15 @@ class PlanPromise:
 
     def covers(self, job: Job) -> bool:
         """Return whether a job has arrived that needs a plan only if :meth:`may_start`."""
-        return self.free is not None and self._blocked is None and job.id >= self._first_new
-
-    def release(self, pods: Sequence[PodView]) -> None:
-        """Count the requests of pods that have left their nodes as free."""
-        assert self.free is not None
-        shapes, requests = self._planner.capacity.shapes_of(list(pods)), self._planner.capacity.requests
-        for shape in set(shapes):
-            self.free = list(map(add, self.free, map(shapes.count(shape).__mul__, requests[shape].tolist())))
+        return self.only_starts and self._blocked is None and job.id >= self._first_new
 
     def may_start(self) -> bool:
         """Return whether a plan could start a job now."""
-        planner = self._planner
-        if self.free is None or planner.store.stalled or planner.preempts_by_priority or planner.capacity.has_means:
+        planner, columns = self._planner, self._planner.store.columns
+        if not self.only_starts or planner.store.stalled or planner.preempts_by_priority or planner.capacity.means:
             return True
-        return planner.store.may_start(self.free, self._blocked)
+        slots = planner.store.slots() if self._blocked is None else np.array([self._blocked.slot])
+        if not len(slots := slots[columns["waits"][slots]]):
+            return False
+        shapes, needed = columns["shape"][slots], columns["needed"][slots]
+        return bool(np.count_nonzero(planner.room.may_fit(shapes, needed, *planner.free())))

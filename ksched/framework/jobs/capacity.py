@@ -22,9 +22,7 @@ if TYPE_CHECKING:
 
 CLAIMED_GPUS = "claimed GPUs"
 """A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
-_MANY = 1 << 31
-_FEW_COUNTS = 1024
-"""Shapes times nodes up to which counting all is quicker than leaving some out."""
+MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
 _Constraints = tuple[str, Labels]
 """The node constraints of a pod's spec as text, and the node labels that a job policy requires."""
@@ -59,6 +57,9 @@ class Placement(NamedTuple):
     shapes: list[int]
 
 
+NOWHERE = Placement([], [])
+
+
 class Capacity:
     """Fits pods by *shape*: a number that pods with equal requests and node constraints share."""
 
@@ -67,6 +68,7 @@ class Capacity:
         self.resources: tuple[str, ...] = (PODS,)
         self.requests: Int64Array = np.zeros((16, 1), dtype=np.int64)
         """By shape, int64[shapes, resources]."""
+        self.gpus: Int64Array = np.zeros((16, 2), dtype=np.int64)  # by shape: milli of each device, and devices
         self.examples: list[PodView] = []
         self._filters = {enabled.plugin.name for enabled in profile.points["filter"]}
         fit = profile.args.get("NodeResourcesFit", {})
@@ -79,10 +81,10 @@ class Capacity:
         self._constraints: list[_Constraints] = []
         self._eligible: dict[_Constraints, tuple[int, int, BoolArray]] = {}
         self._exclusions: dict[_Constraints, tuple[tuple[int, int], str]] = {}
-        self._kinds = np.zeros(16, dtype=np.intp)
-        """By shape: the first shape with the same node constraints and GPU request; -1 for a mean of several."""
-        self._first_of_kind: dict[Hashable, int] = {}
-        self.has_means = False
+        self._kinds: set[Hashable] = set()
+        """The node constraints and GPU requests that shapes have."""
+        self.means: set[int] = set()
+        """The shapes that are the mean of different pods."""
         self.shares_gpus = False
         self.required_labels: dict[str, Labels] = {}
         """The labels that a job policy requires of a pod's node, by uid."""
@@ -113,15 +115,13 @@ class Capacity:
     def shapes_of(self, pods: list[PodView]) -> list[int]:
         """Return :meth:`shape_of` for the pods of a job, which mostly differ in nothing that it reads."""
         first, shape = pods[0], self.shape_of(pods[0])
-        if len(pods) == 1:
-            return [shape]
         if self.required_labels:
             return list(map(self.shape_of, pods))
-        if "OnePodPerNode" in self._filters:
-            return [
-                shape if pod.info is first.info and pod.labels is first.labels else self.shape_of(pod) for pod in pods
-            ]
-        return [shape if pod.info is first.info else self.shape_of(pod) for pod in pods]
+        info, labels = first.info, first.labels if "OnePodPerNode" in self._filters else None
+        return [
+            shape if pod.info is info and (labels is None or pod.labels is labels) else self.shape_of(pod)
+            for pod in pods
+        ]
 
     def mean_shape(self, shapes: list[int]) -> int:
         """Return a shape with the mean request of a job's pods."""
@@ -130,7 +130,7 @@ class Capacity:
             return first
         mean = dict(zip(self.resources, (self.requests[shapes].sum(axis=0) // len(shapes)).tolist(), strict=True))
         shape = self._number(tuple(Counter(shapes).items()), mean, self._constraints[first], self.examples[first])
-        self._kinds[shape], self.has_means = -1, True
+        self.means.add(shape)
         return shape
 
     def _number(self, key: Hashable, requests: Mapping[str, int], constraints: _Constraints, pod: PodView) -> int:
@@ -140,12 +140,11 @@ class Capacity:
             if added or shape == len(self.requests):
                 self.resources += added
                 self.requests = np.pad(self.requests, ((0, shape), (0, len(added))))
-                self._kinds = np.pad(self._kinds, (0, shape))
+                self.gpus = np.pad(self.gpus, ((0, shape), (0, 0)))
             if ONE_PER_NODE_LABEL in pod.labels and "OnePodPerNode" in self._filters:
                 self.apart.add(shape)
-            self._kinds[shape] = self._first_of_kind.setdefault(
-                (constraints, repr(pod.gpu), shape in self.apart), shape
-            )
+            self._kinds.add((constraints, repr(pod.gpu)))
+            self.gpus[shape] = (pod.gpu.milli, pod.gpu.count) if pod.gpu else 0
             self.requests[shape] = [requests.get(name, 0) for name in self.resources]
             self.examples.append(pod)
             self._constraints.append(constraints)
@@ -165,6 +164,14 @@ class Capacity:
         usable = np.maximum(free, 0)
         totals: Int64Array = usable[:, 0] if usable.shape[1] == 1 else np.add.reduce(usable, 1)
         return totals
+
+    def may_fit(self, shapes: IntArray, counts: Int64Array, free: Int64Array) -> BoolArray:
+        """Return for which shapes the total and the largest ``free`` amounts allow so many pods."""
+        requests = self.requests.take(shapes, 0)
+        fits = requests * counts[:, None] <= self.totals(free)
+        if free.shape[1] != 1:
+            fits &= requests <= np.maximum.reduce(free, axis=1, initial=0)
+        return np.asarray(np.logical_and.reduce(fits, 1))
 
     def placement(self, nodes: Sequence[str], shapes: list[int]) -> Placement:
         """Look up the rows of named nodes."""
@@ -222,35 +229,21 @@ class Capacity:
 
     def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
         """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
-        return self._usable(shape, count_fitting(free, self.requests[shape]), vacated)
-
-    def _usable(self, shape: int, counts: Int64Array, vacated: BoolArray | bool) -> Int64Array:
-        counts = (np.minimum(counts, 1) if shape in self.apart else counts) * self.eligible(shape)
+        counts = np.minimum(count_fitting(free, self.requests[shape]), self.most(shape))
         if self.shares_gpus and self.examples[shape].gpu is not None:
             on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
             counts = np.where(vacated, counts, np.minimum(counts, on_devices))
         return counts
 
-    def total_room(self, shapes: IntArray, free: Int64Array, vacated: BoolArray) -> Int64Array:
-        """Return the sum of :meth:`room` for each of many shapes; a large number for the mean of different pods."""
-        numbers: IntArray | slice = slice(None)
-        if len(shapes) * len(vacated) > _FEW_COUNTS:
-            shapes, numbers = np.unique(shapes, return_inverse=True)
-        kinds, requests, free = self._kinds[shapes], self.requests[shapes], np.maximum(free, 0)
-        nodes: IntArray | slice = slice(None)
-        if len(shapes) * len(vacated) > _FEW_COUNTS:
-            nodes = (free >= requests.min(axis=0)[:, None]).all(axis=0).nonzero()[0]
-        counts, unlimited = np.full((len(shapes), free[:, nodes].shape[1]), _MANY), np.full(len(vacated), _MANY)
-        for kind in set(kinds.tolist()) - {-1}:
-            counts[kinds == kind] = self._usable(kind, unlimited, vacated)[nodes]
-        for amounts, request in zip(free[:, nodes], requests.T[:, :, None], strict=True):
-            np.minimum(counts, amounts // np.maximum(request, 1), out=counts, where=request > 0)
-        return np.asarray(np.where(kinds < 0, _MANY, counts.sum(axis=1))[numbers])
+    def most(self, shape: int, limits: Int64Array | None = None) -> Int64Array:
+        """Return how many pods of a shape each node may take within ``limits``, whatever is free there."""
+        most = self.eligible(shape) * (1 if shape in self.apart else MANY)
+        return most if limits is None else np.minimum(most, np.maximum(limits, 0))
 
     @property
     def is_one_pool(self) -> bool:
         """Whether the totals alone tell what fits: there is one node, and any pod may use it and share it."""
-        if self.table.n != 1 or len(self._first_of_kind) != 1 or self.shares_gpus or self.apart or self.has_means:
+        if self.table.n != 1 or len(self._kinds) != 1 or self.shares_gpus or self.apart or self.means:
             return False
         return bool(self.eligible(0).item(0))
 
@@ -289,13 +282,7 @@ class Capacity:
         usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
         excluded = self.exclusions(shape, labels)
         if not usable.any():
-            return (
-                f"no node is usable: {excluded}"
-                if excluded
-                else "no node is usable"
-                if self.table.n
-                else "there is no node"
-            )
+            return f"no node is usable{excluded and ': '}{excluded}" if self.table.n else "there is no node"
         short = [
             name
             for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)

@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from itertools import chain, islice
 from math import ceil, isfinite
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.jobs.capacity import Placement
+from ksched.framework.jobs.capacity import NOWHERE, Placement
 from ksched.framework.jobs.node_request import Fit, NodeChooser
-from ksched.framework.jobs.plan_source import PlanSource
+from ksched.framework.jobs.search import NodeSearch
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
 
-_NOWHERE = Placement([], [])
+if TYPE_CHECKING:
+    from ksched.framework.jobs.planner import Planner
+
 _NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
 
 
@@ -47,7 +50,7 @@ class JobPlan:
         sizes: The planned size of each job. Change it only through the methods.
     """
 
-    def __init__(self, planner: PlanSource, jobs: JobTable, now: int) -> None:
+    def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
         self.now_s = now / SECOND
         self.sizes: Int64Array = jobs.gather("size")
         self.capacity = planner.capacity
@@ -65,12 +68,13 @@ class JobPlan:
         self.blocked_priority: int | None = None
         """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
         self.only_starts = 0
-        """The number of policies that promise to change nothing until the free totals suffice for a waiting job."""
+        """The number of policies that promise to change nothing until a waiting job may fit."""
         self.given_order: IntArray | None = None
         self.blocked: int | None = None
         """The row at which :meth:`fill` stopped because of head-of-line blocking."""
         self.policy: Any = None
         self.free, self._vacated = planner.free()
+        self._needed: Int64Array = jobs.gather("needed")  # the missing pods; 0 where counts by node do not apply
         self._planner = planner
         self._jobs = jobs
         self._now = now
@@ -125,20 +129,13 @@ class JobPlan:
 
     def may_fit(self, rows: IntArray) -> BoolArray:
         """Rule out jobs by the total and the largest free amounts: a quick necessary condition for :meth:`start`."""
-        requests = self.capacity.requests.take(self._jobs.shape[rows], 0)
-        fits = requests * self.missing(rows)[:, None] <= self.capacity.totals(self.free)
-        if self.free.shape[1] != 1:
-            fits &= requests <= np.maximum.reduce(self.free, axis=1, initial=0)
-        possible: BoolArray = np.logical_and.reduce(fits, 1)
-        return possible
+        return self.capacity.may_fit(self._jobs.shape[rows], self.missing(rows), self.free)
 
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
         """Refine :meth:`may_fit` node by node, which rules out a backlog that only fragmentation keeps waiting."""
-        possible = self.may_fit(rows)
-        if len(self.capacity.examples) > 1 and not self.capacity.is_one_pool and len(rows := rows[possible]):
-            room = self.capacity.total_room(self._jobs.shape[rows], self.free, self._vacated)
-            possible[possible] = (room >= self.missing(rows)) | self._jobs.running[rows]  # it may stay where it is
-        return possible
+        needed = self._needed[rows]
+        possible = self._planner.room.may_fit(self._jobs.shape[rows], needed, self.free, self._vacated)
+        return possible if np.count_nonzero(needed) == len(needed) else possible & self.may_fit(rows)
 
     # -- decisions ------------------------------------------------------------------------------------------
 
@@ -159,40 +156,44 @@ class JobPlan:
         has_stalled = head_of_line and self._planner.store.stalled
         eligible = self.waiting | (jobs.stalled & ~jobs.running) if has_stalled else self.waiting
         positions = eligible[rows].nonzero()[0]
-        running = (self.sizes[rows] > 0).nonzero()[0] if preempt else _NO_ROWS
+        running = self.sizes[rows].nonzero()[0] if preempt else _NO_ROWS
+        running_rows, running_at = rows[running], running.tolist()
         while len(positions) and len(started) != count:
             position, positions = positions.item(0), positions[1:]
-            row = rows.item(position)
-            if preempt and not self.sizes[row] and position in running:
+            row, ahead = rows.item(position), bisect_right(running_at, position)
+            if ahead and running_at[ahead - 1] == position and not self.sizes[row]:
                 continue  # it has just been preempted
-            later = rows[running[running > position][::-1]] if preempt else None
-            victims = self.outranked(row) if later is None else self._protected_last(row, later)
-            if self.start(row, victims=victims):
+            victims = self._protected_last(row, running_rows[ahead:][::-1]) if preempt else self.outranked(row)
+            if self._start(row, None, None, victims) is None:
                 started.append(row)
             elif head_of_line and not self.sizes.item(row):
                 self.blocked = row
                 break
             elif not head_of_line and len(positions):
-                may_preempt = positions < running.item(-1) if len(running) else False
+                may_preempt = positions < running_at[-1] if running_at else False
                 positions = positions[self._still_possible(row, rows[positions], may_preempt)]
         # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
-        for row in (
-            rows[running].tolist() if started and preempt and not (head_of_line or self.capacity.shares_gpus) else ()
-        ):
-            if not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]:  # a later preemption may let it stay
-                self.start(row, jobs.size[row], among=np.bincount(jobs.nodes(row), minlength=len(self._vacated)))
+        if started and preempt and not (head_of_line or self.capacity.shares_gpus):
+            for row in running_rows[self.sizes[running_rows] == 0].tolist():
+                if not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]:  # a later preemption may let it stay
+                    self.start(row, jobs.size[row], among=np.bincount(jobs.nodes(row), minlength=len(self._vacated)))
         return started
 
-    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray | bool) -> BoolArray:
-        """Rule out later jobs after one did not fit, so that a backlog costs no Python per job."""
+    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray | bool) -> IntArray:
+        """Return the indexes of the later jobs to try after one did not fit, so that a backlog costs no Python."""
         jobs = self._jobs
         if self._planner.preempts_by_priority and self.sizes.any():
             may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
-        possible = self.may_fit(rows) | may_preempt if np.count_nonzero(may_preempt) else self.may_fit_on_nodes(rows)
-        if np.count_nonzero(possible) and self.room(failed).sum() < self.missing(failed):
-            alike = (jobs.shape[rows] == jobs.shape[failed]) & (jobs.priority[rows] <= jobs.priority[failed])
-            possible &= ~(alike & (self.missing(rows) >= self.missing(failed)))
-        return possible
+        if may_preempt is not False and np.count_nonzero(may_preempt):
+            kept = (self.may_fit(rows) | may_preempt).nonzero()[0]
+        elif not len(kept := self.may_fit_on_nodes(rows).nonzero()[0]):
+            return kept
+        rows = rows[kept]
+        if np.count_nonzero(alike := jobs.shape[rows] == jobs.shape.item(failed)):
+            missing = max(jobs.min_size.item(failed) - self.sizes.item(failed), 1)
+            if self._planner.room.totals(jobs.shape[failed : failed + 1], self.free, self._vacated).item() < missing:
+                kept = kept[~(alike & (jobs.priority[rows] <= jobs.priority[failed]) & (self.missing(rows) >= missing))]
+        return kept
 
     def outranked(self, row: int) -> IntArray:
         """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
@@ -233,10 +234,7 @@ class JobPlan:
             among: The nodes to use, bool[nodes], or the most pods on each, int[nodes].
             victims: Rows to suspend as far as necessary, in this order.
         """
-        victims = _NO_ROWS if victims is _NO_ROWS else self._rows(victims)
-        if len(victims):
-            victims = victims[(self.sizes[victims] > 0) & (victims != row)]
-        return self._start(int(row), size, among, victims) is None
+        return self._start(int(row), size, among, _NO_ROWS if victims is _NO_ROWS else self._rows(victims)) is None
 
     def run(self, row: int, size: int | None = None, *, nodes: npt.ArrayLike | None = None) -> None:
         """Run a job at ``size``, or on ``nodes``: a name or row for each pod.
@@ -267,7 +265,7 @@ class JobPlan:
         """
         for row in self._rows(rows).tolist():
             if self.sizes[row] or self._jobs.stalled[row]:
-                self._set(row, Change(_NOWHERE, True, self.policy, None, reason, preemptor))
+                self._set(row, Change(NOWHERE, True, self.policy, None, reason, preemptor))
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
@@ -286,7 +284,9 @@ class JobPlan:
             labels: Pairs of key and value by the uid of the pod. They replace earlier ones.
         """
         by_pod = {uid: tuple(sorted(set(pairs))) for uid, pairs in labels.items()}
-        self._planner.store.require_labels(self._jobs.record(row), by_pod, self._now)
+        store, job = self._planner.store, self._jobs.record(row)
+        store.require_labels(job, by_pod, self._now)
+        self._needed[row] = store.columns["needed"][job.slot] and self.missing(row)
         vars(self._jobs).pop("shape", None)  # the column is gathered again on its next use
 
     def assign_nodes(self, row: int, nodes: Sequence[int]) -> None:
@@ -358,42 +358,44 @@ class JobPlan:
         if least > limit:
             return f"it is held at {limit} pods"
         has_history = job.nodes or job.start or job.has_stalled or row in self.changes
-        if among is None and not (has_history or len(victims) or self._planner.has_domains):
+        if among is None and not (has_history or self._planner.has_domains):
             # The common case: a waiting job either fits on the free capacity or not.
             shapes = job.shapes_at(most)
-            rows = self.capacity.fit(shapes, self.free, None, self._vacated)
-            if len(rows) < least:
+            rows = self._planner.room.fit(shapes, least, self.free, self._vacated)
+            if len(rows) >= least:
+                self._set(row, Change(Placement(rows, shapes[: len(rows)]), False, self.policy))
+                return None
+            if not len(victims):
                 return ""
-            self._set(row, Change(Placement(rows, shapes[: len(rows)]), False, self.policy))
-            return None
         limits = None if among is None else self._node_limits(np.asarray(among), most)
         if least == most == self.sizes[row] and row not in self.changes and self._is_within(row, limits):
             return None
         free, vacated = self.free.copy(), self._vacated.copy()
         self.capacity.add(free, self.placement(row))
         present = self._planner.store.placement(job)
-        kept = present if self._can_stay(row, present, most, limits, free) else _NOWHERE
+        kept = present if self._can_stay(row, present, most, limits, free) else NOWHERE
         self.capacity.add(free, kept, -1)
         if kept is not present:
             vacated[[node for node in present.rows if node >= 0]] = True
         stopped = (other for other, change in self.changes.items() if change.stops and other != row)
-        chosen_fit = None if is_assigned else self._planner.chosen_fit(job, least - len(kept.rows), kept.rows)
+        least, record = least - len(kept.rows), self._jobs.record
+        chosen_fit = None if is_assigned else self._planner.chosen_fit(job, least, kept.rows)
         found = self._planner.place(
             job,
-            job.shapes_at(most)[len(kept.rows) :],
-            least - len(kept.rows),
-            free,
-            vacated,
+            NodeSearch(self.capacity, job.shapes_at(most)[len(kept.rows) :], least, free, vacated, chosen_fit),
             None if limits is None else limits - np.bincount(np.array(kept.rows, dtype=int), minlength=len(limits)),
-            chain(map(self._jobs.record, stopped), [] if kept is present else [job]),
-            ((other, self._jobs.record(other), self.placement(other)) for other in victims.tolist()),
-            chosen_fit,
+            chain(map(record, stopped), [] if kept is present else [job]),
+            (
+                (each, record(each), self.placement(each))
+                for each in victims.tolist()
+                if each != row and self.sizes[each]
+            ),
         )
         if isinstance(found, str):
             return found
         nodes, evicted = found
         for other in evicted:
-            self._set(other, Change(_NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
+            self._set(other, Change(NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
         rows = kept.rows + nodes
         if chosen_fit:
             limits = np.bincount(np.array([node for node in rows if node >= 0], dtype=int), minlength=len(vacated))
@@ -426,7 +428,9 @@ class JobPlan:
             self.capacity.add(self.free, before)
             self._vacated[[node for node in before.rows if node >= 0]] |= change.stops
         self.capacity.add(self.free, change.placement, -1)
-        self.sizes[row] = len(change.placement.rows)
+        self.sizes[row] = size = len(change.placement.rows)
+        if self._needed.item(row):
+            self._needed[row] = max(self._jobs.record(row).min_size - size, 1)
         self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
         self.changes[row] = change
 

@@ -10,9 +10,11 @@ import numpy as np
 
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.jobs.capacity import Capacity, Placement, count_on_devices
+from ksched.framework.jobs.capacity import Capacity, count_on_devices
 from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
+from ksched.framework.jobs.room import Room
+from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import wrong_answer
@@ -29,7 +31,6 @@ from ksched.tables.node_columns import Interner
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
 
-_Victim = tuple[int, Job, Placement]
 _MAX_WARNINGS = 10
 
 
@@ -54,6 +55,7 @@ class Planner:
         self.backfills = job_stage(self.policies[-1]) == "backfill"
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = Capacity(framework.table, framework.profile)
+        self.room = Room(self.capacity)
         logs_completions = any(getattr(policy, "reads_completed_jobs", False) for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
         self.store.can_shrink = self.allocates and not any(getattr(each, "has_quotas", False) for each in policies)
@@ -109,8 +111,8 @@ class Planner:
 
     def free(self) -> tuple[Int64Array, BoolArray]:
         """Return the capacity left once earlier plans are carried out, and the nodes that pods are leaving."""
-        capacity = self.capacity
-        free, vacated = capacity.free(), np.zeros(capacity.table.n, dtype=np.bool_)
+        self.room.prune(len(self.store.ids))
+        capacity, free, vacated = self.capacity, self.capacity.free(), np.zeros(self.capacity.table.n, dtype=np.bool_)
         if self.leaving:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
             capacity.add(free, left := capacity.placement(nodes, list(shapes)))
@@ -144,18 +146,9 @@ class Planner:
         return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []
 
     def place(
-        self,
-        job: Job,
-        shapes: list[int],
-        least: int,
-        free: Int64Array,
-        vacated: BoolArray,
-        limits: Int64Array | None,
-        stopped: Iterable[Job],
-        victims: Iterable[_Victim],
-        chosen_fit: Fit | None = None,
+        self, job: Job, search: NodeSearch, limits: Int64Array | None, stopped: Iterable[Job], victims: Iterable[Victim]
     ) -> tuple[list[int], list[int]] | str:
-        """Find nodes for at ``least`` some of a job's pods, and the victims that this takes.
+        """Find nodes for some of a job's pods, and the victims that this takes.
 
         The profile's filters confirm nodes that the policy chose or that victims have to vacate. For a job that has
         stalled before, they confirm any node that pods are to leave.
@@ -163,10 +156,11 @@ class Planner:
         Returns:
             Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
         """
-        problem, domains, fit = "", self.domains(job), chosen_fit or self.capacity.fit
+        problem, domains, (_, shapes, least, _, vacated, chosen_fit) = "", self.domains(job), search
         while True:
             victims, offered = tee(victims)
-            rows, evicted = self._search(shapes, least, free, vacated, limits, domains, offered, fit)
+            most = len(shapes) if limits is None else limits
+            rows, evicted = search.run([limits if nodes is None else nodes * most for nodes in domains], offered)
             if len(rows) < least:
                 return problem
             rejected = {}
@@ -179,42 +173,6 @@ class Planner:
             problem = next(iter(rejected.values()))
             limits = np.full(len(vacated), len(shapes)) if limits is None else limits.copy()
             limits[list(rejected)] = 0
-
-    def _search(
-        self,
-        shapes: list[int],
-        least: int,
-        free: Int64Array,
-        vacated: BoolArray,
-        limits: Int64Array | None,
-        domains: Sequence[BoolArray | None],
-        victims: Iterable[_Victim],
-        fit_pods: Fit,
-    ) -> tuple[list[int], list[_Victim]]:
-        """Take victims in order until the pods fit, then reprieve those that are not needed."""
-        capacity, left, evicted = self.capacity, free.copy(), list[_Victim]()
-        options = [
-            limits if nodes is None else nodes * (len(shapes) if limits is None else limits) for nodes in domains
-        ]
-
-        def fit() -> list[int]:
-            changed = vacated | (left[0] > free[0]) if evicted else vacated
-            return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
-
-        rows = fit()
-        for victim in victims if len(rows) < least else ():
-            evicted.append(victim)
-            capacity.add(left, victim[2])
-            if len(rows := fit()) >= least:
-                break
-        for victim in evicted[-2::-1] if len(rows) >= least else ():
-            capacity.add(left, victim[2], -1)
-            if len(without := fit()) >= least:
-                rows = without
-                evicted.remove(victim)
-            else:
-                capacity.add(left, victim[2])
-        return rows, evicted
 
     def _rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:
         """Run the filters on some nodes as they will be without the ``stopped`` jobs."""

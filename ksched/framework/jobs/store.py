@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from array import array
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from math import inf
-from operator import le
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
@@ -19,7 +20,7 @@ from ksched.objects import CPU, Node
 from ksched.objects.scaling import SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
-from ksched.tables.arrays import AnyArray, FloatArray, IntArray
+from ksched.tables.arrays import AnyArray, FloatArray, IntArray, grown
 from ksched.units import SECOND
 
 TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
@@ -30,20 +31,11 @@ _FIXED = np.dtype(
 _STATE = np.dtype(
     [(name, np.int64) for name in ("shape", "size", "min_size", "pods", "max_size", "limit", "since")]
     + [(name, np.float64) for name in ("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate")]
-    + [
-        ("admitted", np.int64),
-        ("needed", np.int64),
-        ("stalled", np.bool_),
-        ("elastic", np.bool_),
-        ("listed", np.bool_),
-    ],
+    + [(name, np.int64) for name in ("admitted", "needed")]
+    + [(name, np.bool_) for name in ("waits", "stalled", "elastic")],
     align=True,
 )
 _BLANK = np.zeros(1, _STATE).item(0)
-_NOT_WAITING = 1 << 40
-"""The pods ``needed`` by a job that cannot start or grow: more than any cluster has slots for."""
-_FEW_JOBS = 24
-"""Up to this many waiting jobs, a loop is quicker than arrays."""
 _MAX_ABSENT = 10_000
 """Interrupted jobs without pods whose age and service are kept for their replacements."""
 
@@ -93,6 +85,8 @@ class Job:
     vacated: list[str] = field(default_factory=list)
     """The nodes on which pods of such a job have done their work, and others are to take over."""
     start: Start | None = None
+    placed: tuple[int, Placement] | None = None
+    """The result of :meth:`JobStore.placement`, with the version of the node table's structure."""
     min_size: int = 1
     saved_s: float = 0
     """Its ``done_s`` when a job policy last stopped it."""
@@ -131,8 +125,6 @@ class JobStore:
         self.by_slot: dict[int, Job] = {}
         self.by_pod: dict[str, Job] = {}
         self.dirty: dict[Job, None] = {}
-        self.waiting: dict[Job, list[int]] = {}
-        """The jobs that can start or grow, with the least amounts that this takes."""
         self.stalled: set[Job] = set()
         self.changed: set[int] = set()
         """The ids of jobs that changed since the last plan."""
@@ -151,11 +143,8 @@ class JobStore:
         self._by_key: dict[Hashable, Job] = {}
         self._absent: dict[Job, None] = {}
         self.next_id = 0
-        self._order: IntArray = np.empty(0, dtype=np.intp)
-        self._entered: dict[Job, None] = {}
-        self._last_listed = -1
-        """The highest id that has been in ``_order``."""
-        self._have_left = False
+        self.ids, self._order = array("q"), array("q")
+        """The ids of the jobs in the table, ascending, and their slots."""
         self._free_slots: list[int] = []
 
     def add(self, pod: PodView, now: int, job: Job | None = None) -> Job:
@@ -225,9 +214,9 @@ class JobStore:
     def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
         slot = self._free_slots.pop() if self._free_slots else len(self.by_slot)
         if slot == len(self.fixed):
-            self.fixed, self.state = _doubled(self.fixed), _doubled(self.state)
+            self.fixed, self.state = grown(self.fixed, 2 * slot), grown(self.state, 2 * slot)
             self.columns = _columns(self.fixed, self.state)
-            self.memory = {name: (_doubled(values), initial) for name, (values, initial) in self.memory.items()}
+            self.memory = {key: (grown(values, 2 * slot), first) for key, (values, first) in self.memory.items()}
         for values, initial in self.memory.values():
             values[slot] = initial
         if pod.info.spec.node_name:
@@ -280,14 +269,13 @@ class JobStore:
 
     def _drop(self, job: Job) -> None:
         self._absent.pop(job, None)
-        self.waiting.pop(job, None)
         self.stalled.discard(job)
-        self.columns["listed"][job.slot], job.is_listed, self._have_left = False, False, True
+        self._list(job, False)
         del self._by_key[job.key], self.by_slot[job.slot]
         self._free_slots.append(job.slot)
 
     def _write(self, job: Job, now: int) -> None:
-        capacity, pod = self.capacity, job.template
+        capacity, pod, job.placed = self.capacity, job.template, None
         for uid in job.queued:
             if (node := capacity.table.node_of(uid)) is not None:
                 job.nodes[uid] = node
@@ -304,12 +292,9 @@ class JobStore:
         max_size = max(int(pods * job.curve.multiples[-1]), size) if job.curve else pods
         admitted = len(job.nodes | job.queued) if job.queued else placed
         limit = size if pods < job.min_size else max_size
-        shape, needed = capacity.mean_shape(job.shapes), _NOT_WAITING
-        if is_listed and size < limit and size < pods:
-            needed, request = max(job.min_size - size, 1), capacity.requests[shape].tolist()
-            self.waiting[job] = request if needed == 1 else [needed * amount for amount in request]
-        else:
-            self.waiting.pop(job, None)
+        shape, waits = capacity.mean_shape(job.shapes), is_listed and size < limit and size < pods
+        # Counts by node say nothing about pods that differ, or about a job that may stay where it is.
+        needed = 0 if size or shape in capacity.means else max(job.min_size, 1)
         (self.stalled.add if admitted > placed else self.stalled.discard)(job)
         since, ran, service, done, ran_rate, service_per_s, done_rate = self.state.item(job.slot)[6:13]
         elapsed = (now - since) / SECOND
@@ -317,51 +302,34 @@ class JobStore:
             shape, size, job.min_size, pods, max_size, limit, now,
             ran + ran_rate * elapsed, service + service_per_s * elapsed, done + done_rate * elapsed,
             placed > 0, placed and placed * service_rate(pod), job.curve.at(placed / pods) if job.curve else placed > 0,
-            admitted, needed, admitted > placed, job.curve is not None, is_listed,
+            admitted, needed, waits, admitted > placed, job.curve is not None,
         )  # fmt: skip
         self.changed.add(job.id)
+        self._list(job, is_listed)
         if not is_listed:
-            self._absent[job], self._have_left = None, True
-        elif not job.is_listed:
-            self._entered[job] = None
-        job.is_listed = is_listed
+            self._absent[job] = None
+
+    def _list(self, job: Job, is_listed: bool) -> None:
+        """Give a job its row in the table, or take that away."""
+        if is_listed != job.is_listed:
+            job.is_listed, row = is_listed, bisect_left(self.ids, job.id)
+            if is_listed:
+                self.ids.insert(row, job.id)
+                self._order.insert(row, job.slot)
+            else:
+                del self.ids[row], self._order[row]
 
     def slots(self) -> IntArray:
         """Return the slots of the present jobs in order of submission."""
-        order, listed = self._order, self.columns["listed"]
-        if self._entered:
-            jobs, self._entered = [job for job in self._entered if job.is_listed], {}
-            entered, ids = [job.slot for job in jobs], [self._last_listed, *[job.id for job in jobs]]
-            if self._have_left:
-                for slot in entered:
-                    listed[slot] = False  # a reused slot is still at its old position
-                order = order[listed[order]]
-                for slot in entered:
-                    listed[slot] = True
-            order = self._order = np.concatenate((order, entered)) if entered else order
-            if ids != sorted(ids):
-                self._order = order[self.columns["id"][order].argsort(kind="stable")]
-            self._last_listed = max(ids)
-        elif self._have_left:
-            self._order = order[listed[order]]
-        self._have_left = False
-        if self.hidden:
-            return self._order[np.isin(self.fixed["id"][self._order], list(self.hidden), invert=True)]
-        return self._order
-
-    def may_start(self, free: list[int], only: Job | None = None) -> bool:
-        """Return whether these ``free`` totals suffice for some waiting job, or for ``only`` this one."""
-        if only is not None or len(self.waiting) <= _FEW_JOBS:
-            demands = self.waiting.values() if only is None else [self.waiting.get(only, ())]
-            return any(all(map(le, demand, free)) for demand in demands)
-        slots, requests = self.slots(), self.capacity.requests[:, : len(free)]
-        fits = requests.take(self.columns["shape"][slots], 0) * self.columns["needed"][slots][:, None] <= free
-        return bool(fits.all(axis=1).any())
+        slots = np.array(self._order, dtype=np.intp)
+        return slots[np.isin(self.ids, list(self.hidden), invert=True)] if self.hidden else slots
 
     def placement(self, job: Job) -> Placement:
         """Return where a job's pods are or are about to be."""
-        nodes = [*job.nodes.values(), *(job.start.nodes if job.start else ())]
-        return self.capacity.placement(nodes, job.shapes_at(len(nodes)))
+        if job.placed is None or job.placed[0] != self.capacity.table.structure:
+            nodes = [*job.nodes.values(), *(job.start.nodes if job.start else ())]
+            job.placed = self.capacity.table.structure, self.capacity.placement(nodes, job.shapes_at(len(nodes)))
+        return job.placed[1]
 
 
 def job_key(pod: PodView) -> tuple[str | int, ...]:
@@ -376,7 +344,3 @@ def service_rate(pod: PodView) -> float:
 
 def _columns(*tables: AnyArray) -> dict[str, AnyArray]:
     return {name: table[name] for table in tables for name in table.dtype.names or ()}
-
-
-def _doubled(values: Any) -> Any:
-    return np.concatenate([values, np.zeros_like(values)])

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import cached_property
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -22,16 +21,11 @@ GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(
 _DERIVED = frozenset({*TEXT_COLUMNS, "ran_s", "service", "done_s"})
 
 
-def _read_only(values: AnyArray) -> AnyArray:
-    values.setflags(write=False)
-    return values
-
-
 class _Column:
-    """A column of the store, gathered on first use."""
+    """A read-only column, computed on first use: by a method, or from the store's column of its name."""
 
-    def __init__(self, doc: str) -> None:
-        self.__doc__ = doc
+    def __init__(self, source: str | Callable[[JobTable], AnyArray]) -> None:
+        self.__doc__, self._source = source if isinstance(source, str) else source.__doc__, source
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
@@ -39,7 +33,7 @@ class _Column:
     def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
         if jobs is None:
             return self
-        values = jobs.__dict__[self._name] = jobs.gather(self._name)
+        values = jobs.__dict__[self._name] = self._source(jobs) if callable(self._source) else jobs.gather(self._name)
         values.setflags(write=False)
         return values
 
@@ -96,17 +90,17 @@ class JobTable:
         """Return the scheduler's own record of a job, which is not part of the plugin contract."""
         return self._store.by_slot[self.slots.item(row)]
 
-    @cached_property
+    @_Column
     def name(self) -> StrArray:
         """Its name in the result tables, which the replicas of a job share. Slower than other columns."""
-        return _read_only(np.array([self.pod(row).job for row in range(len(self))], dtype=np.str_))
+        return np.array([self.pod(row).job for row in range(len(self))], dtype=np.str_)
 
-    @cached_property
+    @_Column
     def running(self) -> BoolArray:
         """Whether its size is above 0."""
-        return _read_only(self.size > 0)
+        return self.size > 0
 
-    @cached_property
+    @_Column
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
         estimates = self.gather("estimate_s")
@@ -114,24 +108,24 @@ class JobTable:
             estimates = np.where(is_unknown, self.requested_s, estimates)
             if np.count_nonzero(np.isinf(estimates)):
                 note("estimate", "estimated_run_s")
-        return _read_only(estimates)
+        return estimates
 
-    @cached_property
+    @_Column
     def left_s(self) -> FloatArray:
         """Its estimated remaining run time at the submitted size, with any overhead that is due; 0 once it overruns."""
-        return _read_only(np.maximum(self.estimate_s - self.done_s, 0))
+        return np.asarray(np.maximum(self.estimate_s - self.done_s, 0))
 
-    @cached_property
+    @_Column
     def gpus(self) -> FloatArray:
         """The GPUs of one pod, however they are requested."""
         capacity = self._store.capacity
         per_unit = np.array([GPUS_PER_UNIT.get(name, 0.0) for name in capacity.resources])
-        return _read_only(capacity.requests[self.shape] @ per_unit)
+        return np.asarray(capacity.requests[self.shape] @ per_unit)
 
-    @cached_property
+    @_Column
     def changed(self) -> IntArray:
         """The rows that are new, or whose pods or placement changed, since the last call."""
-        return _read_only(self.rows_of(sorted(self._changed)))
+        return self.rows_of(sorted(self._changed))
 
     @property
     def completed(self) -> CompletedJobs:

@@ -89,4 +89,5 @@ def _totals(nodes: NodeView) -> list[int]:
 def cluster_shares(jobs: JobTable, nodes: NodeView) -> FloatArray:
     """Return the shares of the cluster's cpu, memory and GPUs that one pod of each job takes, float64[jobs, 3]."""
     totals = np.array(_totals(nodes))
-    return np.array([jobs.request(CPU), jobs.request(MEMORY), jobs.gpus]).T / np.where(totals, totals, np.inf)
+    requests = np.array([jobs.request(CPU), jobs.request(MEMORY), jobs.gpus], dtype=np.float64)
+    return requests.T / np.where(totals, totals, np.inf)

@@ -6,6 +6,7 @@ from random import Random, random
 from unittest.mock import patch
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import ksched
@@ -16,6 +17,8 @@ from ksched_plugins.job_policies.max_min_fairness import max_min_shares
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.queues.fifo import Fifo
 from ksched_plugins.queues.job_order import JobOrder
+from ksched_plugins.queues.least_attained_service import LeastAttainedService
+from ksched_plugins.queues.shortest_job_first import ShortestJobFirst
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
 
 SHIPPED = "ksched_plugins.job_policies"
@@ -316,3 +319,44 @@ def test_arrivals_behind_a_blocked_queue_need_no_plan_and_give_the_same_tables(t
         plans.append(plan.call_count)
     assert outputs[0].tables == outputs[1].tables
     assert plans[0] < plans[1] - 15
+
+
+class AsksShortest(ShortestJobFirst):
+    name = "ShortestJobFirst"
+
+
+class AsksAttained(LeastAttainedService):
+    name = "LeastAttainedService"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("preempt", [False, True])
+@pytest.mark.parametrize(
+    ("subclass", "args"),
+    [(AsksShortest, {}), (AsksShortest, {"by": "service"}), (AsksAttained, {"thresholds": [50, 200]})],
+)
+def test_shipped_policies_rank_as_their_subclasses_do_without_calling_rank(tmp_path, subclass, args, preempt):
+    rng, shipped = Random(2), subclass.__base__
+    jobs = [(rng.randrange(150), rng.randint(1, 40), rng.randint(1, 3)) for _ in range(30)]
+    outputs, calls = [], []
+    for name in (subclass.name, f"{__name__}:{subclass.__name__}"):
+        (folder := tmp_path / str(len(outputs))).mkdir()
+        policy = {"plugins": [name], "args": {subclass.name: args | {"preempt": preempt}}}
+        with patch.object(shipped, "rank", autospec=True, side_effect=shipped.rank) as rank:
+            outputs.append(run(folder, "", jobs, [{}] * 4, policy=policy, on_preemption="resume"))
+        calls.append(rank.call_count)
+    assert outputs[0].tables == outputs[1].tables
+    assert calls[0] == 0
+    assert calls[1] >= len(jobs)
+
+
+@pytest.mark.slow
+def test_no_plan_is_made_for_jobs_that_only_fragmentation_keeps_waiting():
+    """Each node keeps 3 of its 8 cores free for a while, so that the totals suffice for 4 and no node does."""
+    jobs = [{"job": f"first{number}", "submit": 0, "run": 1000, "cpu": 5} for number in range(2)]
+    jobs += [{"job": f"later{number}", "submit": 1 + number, "run": 10, "cpu": 4} for number in range(4)]
+    with patch.object(Planner, "plan", autospec=True, side_effect=Planner.plan) as plan:
+        nodes = pd.DataFrame({"name": ["a", "b"], "cpu": 8})
+        result = ksched.evaluate(["Fifo"], pd.DataFrame(jobs), nodes=nodes, jobs=1, progress=False)
+    assert sorted(result.table("jobs").wait_s) == [0, 0, 996, 997, 998, 999]
+    assert {call.args[1] // 10**9 for call in plan.call_args_list} == {0, 1000}
