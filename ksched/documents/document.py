@@ -274,6 +274,8 @@ def text_blocks(path: Path, size: int) -> Iterator[str]:
 
 def decoded(data: bytes, what: str, where: str) -> str:
     """Decode ``data``; raise InputError as :func:`read_text` does."""
+    if data.startswith(b"\x1f\x8b"):
+        raise InputError(f"the {what} is compressed", where=where, hint="decompress it with gunzip")
     # A byte order mark names the encoding; without one the zero bytes of UTF-16 and UTF-32 do.
     encoding = json.detect_encoding(data)
     try:

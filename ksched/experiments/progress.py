@@ -31,7 +31,8 @@ def show_import_notes(plan: Plan) -> None:
 class ConsoleWatcher(Watcher):
     """A context manager that shows finished runs, pods per second and the time left."""
 
-    def __init__(self, total: int, console: Console | None = None) -> None:
+    def __init__(self, total: int, console: Console | None = None, *, with_warnings: bool = True) -> None:
+        self._with_warnings = with_warnings
         # A live bar in a notebook would need ipywidgets.
         self.console = console or Console(
             stderr=True, force_jupyter=False, force_terminal=False if "ipykernel" in sys.modules else None
@@ -74,7 +75,7 @@ class ConsoleWatcher(Watcher):
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1
         self._computed += outcome.status != "kept"
-        for warning in outcome.warnings:
+        for warning in outcome.warnings if self._with_warnings else ():
             kind = _LEADING_COUNTS.sub("", warning)  # replicates repeat a warning with other counts
             if kind not in self._warned:
                 self._warned.add(kind)

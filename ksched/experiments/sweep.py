@@ -144,7 +144,8 @@ def run_plan(
 
     ``events`` is a file for the log of the run's events (:mod:`ksched.sim.event_log`); with several runs it becomes a
     folder with one for each. ``cache`` is a folder of finished runs that is shared with other result directories.
-    Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation.
+    Without ``find_divergences``, the caller updates ``divergence.json``, which takes a re-simulation. Without
+    ``with_notes``, it prints the notes of the traces and the warnings of the runs itself.
     """
     from ksched.inspection.policy_ideas import write_policy_ideas
 
@@ -154,7 +155,7 @@ def run_plan(
     if progress and with_notes:
         show_import_notes(plan)
     work = partial(simulate, profile_plugins=profile_plugins, events=events)
-    with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress) as watcher:
+    with _opened_store(plan, root, cache) as store, _watcher(len(plan.selected), progress, with_notes) as watcher:
         if events is not None and len(plan.selected) > 1:
             _make_folder(events)
         result = run_all(plan.selected, store, work, workers, watcher)
@@ -219,8 +220,8 @@ def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[Result
             link_run(own, shared)
 
 
-def _watcher(total: int, progress: bool) -> AbstractContextManager[Watcher]:
-    return ConsoleWatcher(total) if progress else nullcontext(Watcher())
+def _watcher(total: int, progress: bool, with_warnings: bool = True) -> AbstractContextManager[Watcher]:
+    return ConsoleWatcher(total, with_warnings=with_warnings) if progress else nullcontext(Watcher())
 
 
 def _make_folder(events: Path) -> None:

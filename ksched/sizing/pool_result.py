@@ -103,6 +103,8 @@ class PoolCapacity(Capacity):
 
     def _lines(self, policy: str, answer: PoolAnswer) -> Iterator[str]:
         size = f"{count(len(answer.nodes), 'node', ',')} instead of {len(self.present):,}"
+        if answer.unsaved:
+            size += f", without saving {count(len(answer.unsaved), 'pod', ',')}"
         if answer.unplaceable:
             size = f"no size is enough for {count(len(answer.unplaceable), 'pod', ',')}; the others need {size}"
         yield f"{policy}: {size} (lower bound {answer.lower_bound:,})"

@@ -198,3 +198,14 @@ def test_a_size_that_depends_on_the_order_of_arrival_comes_with_a_larger_one(tmp
     answer = found.answers["BestFit"]
     assert answer.value == 6 < answer.in_any_order["apps"] <= 8
     assert f"plan for {answer.in_any_order['apps']} in apps" in repr(found)
+
+
+def test_a_rollout_and_missing_replicas_are_named(tmp_path):
+    dump = Dump()
+    nodes = dump.pool("apps", 3)
+    dump.deployment("web", nodes, revision="aaa")
+    dump.deployment("web", nodes[:1], revision="bbb")
+    dump.deployment("api", nodes)
+    dump.items.pop()
+    found = ksched.capacity(["default"], dump.write(tmp_path), progress=False)
+    assert found.warnings == (Mentions("rollout", "shop/web"), Mentions("lack pods", "shop/api"))

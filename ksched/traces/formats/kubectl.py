@@ -10,7 +10,18 @@ from collections import Counter
 from pathlib import Path
 
 from ksched.errors import InputError
-from ksched.objects import Job, KubeObject, ManifestWarning, Node, Pod, UnknownFieldWarning, read_manifests
+from ksched.objects import (
+    Deployment,
+    Job,
+    KubeObject,
+    ManifestWarning,
+    Node,
+    Pod,
+    ReplicaSet,
+    StatefulSet,
+    UnknownFieldWarning,
+    read_manifests,
+)
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.manifests import no_collections
 from ksched.objects.wellknown import FINISHED
@@ -68,6 +79,7 @@ def _read(path: Path, variant: str) -> Trace:
     # A pod that only one node can run goes first, or the others could take its place.
     record.pods.sort(key=lambda row: id(row) not in tied)
     _warn_of_parts(record, pods, nodes)
+    _warn_of_rollouts(record, objects, [pod for pod in pods if not _reason_to_drop(pod)])
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     if suspended:
@@ -100,6 +112,35 @@ def _is_tied(pod: dict[str, object], record: ClusterRecord, holders: Counter[tup
         sources.append(record.objects.get("PersistentVolume", "", at(claim, "spec.volumeName") or "") or {})
     node = at(pod, "spec.nodeName")
     return any(value == node and holders[key, node] == 1 for key, value in selected_labels(sources) if node)
+
+
+def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: list[Pod]) -> None:
+    """Warn of services that have more or fewer pods than usual, since only the pods that exist count."""
+    counts: Counter[tuple[str, str]] = Counter()
+    hashes = set()
+    for pod in kept:
+        if owner := pod.metadata.controller:
+            name = f"{pod.namespace}/{owner.name}"
+            counts[owner.kind or "", name] += 1
+            if revision := pod.metadata.labels.get("pod-template-hash"):
+                name = name.removesuffix(f"-{revision}")
+                counts["Deployment", name] += 1
+                hashes.add((name, revision))
+    short = [
+        f"{one.namespace}/{(one.metadata.controller or one).name}"
+        for one in objects
+        if isinstance(one, Deployment | ReplicaSet | StatefulSet)
+        and counts[type(one).__name__, one.key] < (one.spec.replicas or 0)
+    ]
+    revisions = Counter(name for name, _ in hashes)
+    if rolling := sorted(name for name, count in revisions.items() if count > 1):
+        record.warn(
+            f"Deployments in a rollout ({len(rolling):,}, such as {rolling[0]}) count with all their old and new pods"
+        )
+    if short := sorted(set(short)):
+        record.warn(
+            f"services lack pods ({len(short):,}, such as {short[0]}), and no room is kept for the missing ones"
+        )
 
 
 def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) -> None:

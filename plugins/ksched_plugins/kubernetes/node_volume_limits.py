@@ -128,7 +128,9 @@ class NodeVolumeLimits:
         if not self._reads_declared:
             return by_csi_node
         key = limit_key(driver)
-        declared = np.where(cluster.declares(key), cluster.allocatable(key), NO_LIMIT)
+        if not (declares := cluster.declares(key)).any():
+            return by_csi_node
+        declared = np.where(declares, cluster.allocatable(key), NO_LIMIT)
         return np.where(by_csi_node != NO_LIMIT, by_csi_node, declared)
 
 
