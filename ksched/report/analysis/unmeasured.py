@@ -1,6 +1,6 @@
 """Check a difference against all jobs of the replay, so that no policy gains at the cost of jobs that are not measured.
 
-A metric can leave out the jobs of a warm-up or between windows. A mean time also leaves out the jobs that a horizon
+A metric can leave out the jobs of a warm-up or between windows. A job time also leaves out the jobs that a horizon
 cut off, and mean JCT the services. Reports, ``ksched tune``, ``ksched capacity``, the objective and the rewards all use
 this check.
 """
@@ -15,21 +15,23 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.accounting import states
-from ksched.report.data.job_classes import Floats, seconds
+from ksched.report.data.job_classes import LEAST_RUN_S, Floats, seconds
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import whole_replay
-from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.outcomes import TAILS
+from ksched.report.metrics.registry import REDUCED, Metric
 
 CONFIRMED_SHARE = 0.5
 """The share of a difference of means that has to remain once all jobs count."""
-_MEAN_TIMES = ("job_wait_mean", "job_completion_mean", "pending_mean", "completion_mean")
+_TIMES = ("job_wait", "job_completion", "pending", "completion", "slowdown")
+_STATISTICS = REDUCED | TAILS
 
 
 class Overall(NamedTuple):
     """A metric's value over all jobs of a replay.
 
     Attributes:
-        value: For a mean time, a job without one adds the time that it is known to need.
+        value: For a job time, a job without one adds the time that it is known to need.
         share: The share of the jobs that the metric covers, if it is a mean over jobs; otherwise NaN.
         has_interval: Whether a warm-up or windows leave jobs out.
     """
@@ -57,10 +59,12 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     whole = everything.of_window(whole_replay(run.run)) if has_interval else everything
     found = {}
     for metric in metrics:
-        if metric.name in _MEAN_TIMES:
+        quantity, _, statistic = metric.name.rpartition("_")
+        if quantity in _TIMES and (statistic == "mean" or (statistic in _STATISTICS and _has_horizon(run))):
             covered, times = _times(metric, measured)[0], _times(metric, whole)[1]
             if 0 < covered < len(times):
-                found[metric.name, ""] = Overall(float(times.mean()), covered / len(times), has_interval)
+                share = covered / len(times) if statistic == "mean" else math.nan
+                found[metric.name, ""] = Overall(_STATISTICS[statistic][1](times), share, has_interval)
         elif has_interval:
             is_mean = is_job_time(metric) and metric.name.endswith("_mean")
             share = len(measured.job_records) / len(whole.job_records) if is_mean else math.nan
@@ -69,21 +73,28 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     return found
 
 
+def _has_horizon(run: RunTables) -> bool:
+    return (run.run.config.get("replay") or {}).get("horizon") is not None
+
+
 def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
-    """Count the jobs or replicas that a mean time covers, and return a time for each of them and of the others."""
+    """Count the jobs or replicas that a job time covers, and return a time for each of them and of the others."""
     rows = run.job_records if metric.whole_jobs else run.replicas
     submitted, started = seconds(rows["t_submit_us"]), rows["t_start_us"].notna().to_numpy()
     waited, needed = (rows[name].to_numpy(dtype="float64", na_value=np.nan) for name in ("wait_s", "nominal_s"))
     age = np.fmin(seconds(rows["t_end_us"]), run.run.t_end_us / 1e6) - submitted
     # Without a horizon, a job that never started fits nowhere, and waits for as long as the run happens to last.
-    has_horizon = (run.run.config.get("replay") or {}).get("horizon") is not None
-    waited = np.nan_to_num(np.where(started, waited, age if has_horizon else 0.0))
-    if "completion" not in metric.name:
+    waited = np.nan_to_num(np.where(started, waited, age if _has_horizon(run) else 0.0))
+    if metric.name.startswith(("job_wait", "pending")):
         return int(started.sum()), waited
     completed = (rows["state"] == states.COMPLETED).to_numpy()
     is_cut_off = (rows["state"] == states.STILL_RUNNING).to_numpy() & ~np.isnan(needed)
     least = np.fmax(waited + np.nan_to_num(needed), np.where(is_cut_off, age, 0.0))
-    return int(completed.sum()), np.where(completed, age, least)
+    times, is_batch = np.where(completed, age, least), ~np.isnan(needed)
+    if metric.name.startswith("slowdown"):
+        return int((completed & is_batch).sum()), np.maximum(times / np.maximum(needed, LEAST_RUN_S), 1.0)[is_batch]
+    # A service's wait can be added to a sum of JCTs, but has no rank among them.
+    return int(completed.sum()), times if metric.name.endswith("_mean") else times[completed | is_batch]
 
 
 class Check(NamedTuple):
@@ -97,7 +108,8 @@ class Check(NamedTuple):
 
     def contradicts(self, measured: float) -> bool:
         """Return whether all jobs together undo a measured difference: reverse it or, for a mean, halve it."""
-        if not self.has_interval and not measured:
+        # Jobs that no policy starts can make up a whole tail, which then ties whatever happens to the others.
+        if not self.has_interval and not (measured and (self.difference or self.is_mean)):
             return False
         if np.sign(self.difference) != np.sign(measured):
             return True

@@ -141,7 +141,7 @@ _TIMES = {
         "seconds from a job's submission to its completion (JCT); compared on jobs that completed under both policies",
     ),
 }  # fmt: skip
-_TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
+TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
     "p999": ("99.9th percentile", lambda values: float(np.percentile(values, 99.9))),
     "max": ("Maximum", lambda values: float(values.max())),
 }
@@ -149,7 +149,7 @@ _TAILS: dict[str, tuple[str, Callable[[Any], float]]] = {
 
 def _of_times(name: str, statistic: str) -> Metric:
     title, seconds, column, meaning = _TIMES[name]
-    word, reduce = (REDUCED | _TAILS)[statistic]
+    word, reduce = (REDUCED | TAILS)[statistic]
 
     def function(run: RunTables) -> float:
         values = seconds(run).to_numpy()
@@ -263,7 +263,7 @@ BUILT_IN: tuple[Metric, ...] = (
     failed_pods,
     preempted_pods,
     *(_of_times(name, statistic) for name in _TIMES for statistic in REDUCED),
-    *(_of_times(name, statistic) for name in ("job_wait", "job_completion") for statistic in _TAILS),
+    *(_of_times(name, statistic) for name in ("job_wait", "job_completion") for statistic in TAILS),
     pending_censored,
     makespan,
     goodput,
