@@ -934,6 +934,14 @@ def window_of_replay(s, rng):
         s.replicates = {"windows": 1}
 
 
+@feature(0.1, group="rival", needs="direct")
+def draw_of_trace(s, rng):
+    linked = {name for job in s.jobs if job.after for name in (job.name, *job.after)}
+    arrivals = {job.submit for job in s.jobs if not job.is_service and job.name not in linked}
+    if s.replay.get("mode", "timestamp") == "timestamp" and len(arrivals) >= 4:  # fewer cannot be resampled
+        s.replicates = {"draws": 1}
+
+
 @feature(0.3)
 def plugin_list(s, rng):
     s.policy["plugins"] = s.policy.pop("filter", [])

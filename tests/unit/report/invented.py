@@ -46,7 +46,8 @@ def invented(
     run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="")
     nothing = pd.DataFrame(columns=["policy"])
     done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
-    estimates = _estimates(None, known, frame, Collected())
+    grid = SimpleNamespace(of=lambda workload: [], continuous=(), resampled={}, baseline=policies[0])
+    estimates = _estimates(grid, known, frame, Collected())
     return Comparison(
         results=SimpleNamespace(experiment={}, finished=[run], failed=(), planned=1, stopped="", question=question),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),

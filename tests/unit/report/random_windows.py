@@ -20,7 +20,7 @@ METRICS = ("job_wait_mean", "job_wait_p99", "job_completion_mean", "allocation_m
 
 
 def check(seed, folder):
-    """Assert that windows give the values of the whole replay; return the outcome of the test of mean wait."""
+    """Assert that windows give the values of the whole replay, and no interval; return the note on mean wait."""
     rng = np.random.default_rng(seed)
     count, nodes, sigma = int(rng.integers(48, 112)), int(rng.integers(1, 4)), rng.choice([0, 0.5, 1.5])
     cpu, run = rng.choice([1, 2, 4], count), np.ceil(rng.lognormal(4, sigma, count))
@@ -44,9 +44,8 @@ def check(seed, folder):
     assert windows.keys() == whole.keys()
     for key, one in windows.items():
         assert (one.value, one.baseline) == (whole[key].value, whole[key].baseline), (seed, key)
-        assert not one.low * one.high > 0 or one.low * whole[key].difference > 0, (seed, key)
-    wait = windows["job_wait_mean", ""]
-    return wait.note if np.isnan(wait.low) else "significant" if wait.low * wait.high > 0 else "not significant"
+        assert np.isnan([one.low, one.high]).all(), (seed, key)
+    return windows["job_wait_mean", ""].note
 
 
 if __name__ == "__main__":

@@ -11,10 +11,10 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import Comparison, all_metrics, open_results
-from ksched.report import statistics as s
 from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.page import validity
+from ksched.report.statistics.signed_ranks import typical_change
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -67,11 +67,11 @@ def test_a_wrong_target_is_one_message(text: str, message: str) -> None:
 
 
 def widths(directory: Path, count: int) -> dict[str, float]:
-    """Policy -> width of the t interval of its difference in scheduled pods over the first seeds."""
+    """Policy -> width of the interval of its typical change over the first seeds, in scheduled pods."""
     results = open_results(directory).of_seeds(SEEDS[:count])
     pairs, _ = pairs_and_estimates(results, {"scheduled_pods": all_metrics()["scheduled_pods"]})
-    bounds = {str(p): s.t_interval(g["diff"].to_numpy()) for p, g in pairs.groupby("policy")}
-    return {policy: high - low for policy, (low, high) in bounds.items()}
+    found = {str(p): typical_change(g["value"], g["baseline"]) for p, g in pairs.groupby("policy")}
+    return {policy: (one.high - one.low) / 100 * pairs["baseline"].mean() for policy, one in found.items()}
 
 
 def test_it_is_enough_when_every_policy_is_narrow_enough(copied: Path) -> None:

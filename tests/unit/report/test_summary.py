@@ -31,10 +31,12 @@ def fact(
     metric: str, title: str, unit: str, value: float, base: float, lo: float, hi: float, verdict: str, **more: object
 ):
     diff = value - base
-    scale = 100 / base if base else NAN
+    relative = more.pop("is_relative", bool(base) and unit != "%")
+    scale = 100 / base if relative else 1
     return {
         "metric": metric, "title": title, "part": "", "unit": unit, "value": value, "baseline": base, "diff": diff,
-        "lo": lo, "hi": hi, "relative": diff * scale, "relative_lo": lo * scale, "relative_hi": hi * scale,
+        "relative": 100 * diff / base if base else NAN, "typical_is_relative": relative,
+        "typical": diff * scale, "typical_lo": lo * scale, "typical_hi": hi * scale,
         "verdict": verdict, "n": 10, "note": "", **more,
     }  # fmt: skip
 
@@ -50,11 +52,12 @@ CHANGES = [
     ("3.0 pp lower CPU", "−3.0 pp [−4.0, −2.0]", fact(*CPU, 7, 10, -4, -2, "better", part="cpu")),
     ("1.0% higher", "+1.00% [−0.01, +2.00]", fact(*SPAN, 101, 100, -0.01, 2, "undecided")),
     ("5 more", "+5 [+2, +8]", fact(*REASON, 5, 0, 2, 8, "worse", part="Insufficient cpu")),
-    ("80% lower", "−80.0% [−100.0, −50.0]", fact(*WAIT, 2, 10, -11, -5, "better")),
-    ("99.97% lower", "−100.0% [−100.0, −50.0]", fact(*WAIT, 0.003, 10, -11, -5, "better")),
+    ("80% lower", "−80.0% [−90.0, −50.0]", fact(*WAIT, 2, 10, -9, -5, "better")),
+    ("99.97% lower", "−100.0% [−100.0, −50.0]", fact(*WAIT, 0.003, 10, -9.999, -5, "better")),
     ("12.0 s higher", "+12.0 s [+1.0, +23.0]", fact(*WAIT, 12, 0, 1, 23, "worse")),
-    ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", relative_lo=NAN)),
-    ("80% lower", "−8.0 s [−11.0, +1.0]", fact(*WAIT, 2, 10, -11, 1, "undecided", relative_hi=-20)),
+    ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", is_relative=False)),
+    ("80% lower", "−30.0% [−90.0, +10.0]", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=-30)),
+    ("80% lower", "−80.0%", fact(*WAIT, 2, 10, -9, 0, "undecided", typical=0)),
     ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
     ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
 ]
@@ -69,24 +72,24 @@ def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict)
 def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metric() -> None:
     names = ("scheduled_pods", "pending_p99", "pending_mean", "makespan", "failed_pods")
     values = {
-        "default": ([9, 9, 9], [10, 11, 12], [7, 7.1, 7.3], [5, 6, 7], [0, 0, 0]),
-        "other": ([9, 9, 9], [8, 8, 8], [2, 2, 2], [6, 5, 8], [0, 0, 0]),
+        "default": ([9] * 8, around(10), around(7), around(5), [0] * 8),
+        "other": ([9] * 8, [8] * 6 + [13, 8], [2] * 8, [6, 5, 8, 5, 7, 8, 5, 7], [0] * 8),
     }
     comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
-    assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p"]) == 3
+    assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
     assert summary.finding(replace(comparison, declared=True)) == Mentions("p99", "3 metrics")
     assert separating_column(replace(comparison, declared=False)).metric == "pending_mean"
 
 
 def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
-    values = {"default": ([10, 11, 12], [5, 6, 7]), "other": ([8, 8, 8], [6, 5, 8])}
+    values = {"default": (range(10, 16), range(5, 11)), "other": ([8] * 6, [6, 5, 8, 7, 10, 9])}
     comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
-    assert row["hi"] < 0 and row["p"] < 0.05 < row["p_holm"]
+    assert row["typical_hi"] < 0 and (row["p_typical"], row["p_holm"]) == (2 / 64, 4 / 64)
     cell = metric_cell(comparison, "other", "demo", Column("pending_mean", "", ""))
-    assert cell.verdict == Mentions("Holm", "0.070")
-    assert summary.finding(comparison) == Mentions("Holm", "0.070")
+    assert cell.verdict == Mentions("Holm", "0.062")
+    assert summary.finding(comparison) == Mentions("Holm", "0.062")
 
 
 VALUES = [
@@ -148,7 +151,7 @@ def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None
 
 
 def test_holm_is_named_only_for_a_lead_that_the_correction_made_insignificant() -> None:
-    values = {"default": [100, 100, 100], "near": [103, 104, 106.5], "noisy": [90, 101, 115]}  # p = 0.0496 and 0.81
+    values = {"default": [100] * 6, "near": range(103, 109), "noisy": [90, 101, 115] * 2}  # p = 0.031 for near
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert "over near is not significant after Holm" in text and "over noisy is not significant." in text
 
@@ -160,13 +163,13 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
 
 
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
-    values = {"default": [100, 101, 102], "wild": [5, 20, 70], "steady": [60, 61, 62.1]}
+    values = {"default": [100, 101, 102] * 2, "wild": [5, 20, 5, 20, 10, 130], "steady": [60, 61, 62.1] * 2}
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert text == Mentions("wild", "ahead", "default", "31.7 s", "101.0 s", "better", "default", "steady")
     assert HEDGES.search(text) and "best" not in text
 
 
-HEDGES = re.compile(r"not significant|not tested|no CI")
+HEDGES = re.compile(r"not significant|not tested|no CI|too few replicates|No winner")
 FORBIDDEN = re.compile(r"\bnan\b", re.I)
 EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightly worse": 1.0, "much worse": 80.0}
 

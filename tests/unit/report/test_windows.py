@@ -1,4 +1,4 @@
-"""Windows as batches of one continuous replay, policy variants, and what a report says without a test."""
+"""Windows of one continuous replay, policy variants, and what a report says without a test."""
 
 import shutil
 
@@ -15,7 +15,6 @@ from ksched.report import RunTables, all_metrics
 from ksched.report.analysis import estimates
 from ksched.report.charts.by_policy import by_seed
 from ksched.report.page import summary, validity
-from ksched.report.statistics.batch_means import backlog, batching, correlation_time, merged
 
 from . import random_windows
 from .invented import invented
@@ -65,11 +64,11 @@ def test_a_window_has_its_own_jobs_and_the_backlog_of_the_earlier_ones(overloade
 
 
 @pytest.mark.slow
-def test_a_growing_queue_has_no_verdict_and_the_report_says_why(overloaded, tmp_path):
+def test_windows_have_no_verdict_and_the_report_says_why(overloaded, tmp_path):
     row = overloaded.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, estimates.GROWING)
+    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, estimates.WINDOWS)
     text = " ".join(repr(overloaded).split())
-    assert "no steady state" in text and "not significant" not in text
+    assert "Windows give no verdict" in text and "not significant" not in text
     assert "2 of 2" in overloaded.report(tmp_path, figures=False).read_text()
 
 
@@ -89,11 +88,12 @@ def test_windows_reopen_as_the_run_that_was_stored(overloaded):
 
 
 @pytest.mark.slow
-def test_independent_windows_give_a_verdict():
+def test_windows_that_all_agree_are_counted_but_not_tested():
     rng = np.random.default_rng(1)
     result = evaluate({"fifo": "Fifo", "late": delay()}, rng.exponential(300, 100).cumsum(), replicates={"windows": 8})
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert row["verdict"] == "worse" and row["lo"] < row["diff"] == pytest.approx(20) and row["diff"] < row["hi"]
+    assert (row["verdict"], row["diff"], row["n_worse"]) == ("untested", pytest.approx(20), 8)
+    assert row[["lo", "hi", "p", "typical_lo", "typical_hi", "p_holm"]].isna().all()
 
 
 @pytest.mark.slow
@@ -127,9 +127,9 @@ def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
     assert "No winner in mean job wait" in text and "ahead" not in text and "exact" not in text
     # The waits add up to 2,800 + 22,320 s under fifo, and to 42,800 + 5,520 s under hold.
     whole = "fifo has 48% lower" if "baseline" in keys else "hold has 92% higher"
-    assert f"On the whole replay, {whole} mean job wait" in text
+    assert f"Over all jobs, with those of the warm-up or between windows, {whole} mean job wait" in text
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert row["verdict"] == "untested" and row["note"].startswith(f"{estimates.NOT_OVERALL}; on the whole replay: ")
+    assert row["verdict"] == "untested" and f"over all jobs: {'−47.9' if 'baseline' in keys else '+92.4'}%" in row["note"]
 
 
 @pytest.mark.slow
@@ -138,23 +138,24 @@ def test_the_leader_of_the_windows_must_also_beat_the_other_policies_on_the_whol
     comparison = hold_early_jobs(policies, replicates={"windows": 2, "warm_up": "50s"}).comparison
     text = summary.finding(comparison)
     assert (
-        text.startswith("No winner") and "replay, hold has 60% lower" in text and "replay, fifo has 79% lower" in text
+        text.startswith("No winner") and "windows, hold has 60% lower" in text and "windows, fifo has 79% lower" in text
     )
-    assert "measured windows only" in " ".join(validity.warnings(comparison))
+    assert "the jobs that are not measured offset the lead" in text
 
 
 @pytest.mark.slow
 def test_a_tie_in_the_windows_does_not_hide_a_difference_outside_them():
     policies, keys = {"hold": delay(before_s=1), "fifo": "Fifo"}, {"replicates": {"windows": 2, "warm_up": "50s"}}
     text = summary.finding(evaluate(policies, 200 * np.arange(5), **keys).comparison)
-    assert "On the whole replay, fifo has 100% lower mean job wait" in text and "No policy does better" not in text
+    assert "between windows, fifo has 100% lower mean job wait" in text and "No policy does better" not in text
 
 
 @pytest.mark.slow
 def test_the_whole_replay_is_stated_for_each_workload():
     axes = {"cluster": {"a": {}, "b": {}}}
     text = summary.finding(hold_early_jobs({"fifo": "Fifo"}, replicates={"windows": 2}, seed=[2], axes=axes).comparison)
-    assert "lower in the windows only on 2 of 2" in text and "whole replay of b, hold has 92% higher" in text
+    assert "lower in the measured jobs only on 2 of 2" in text
+    assert "Over all jobs of b, with those of the warm-up or between windows, hold has 92% higher" in text
 
 
 @pytest.mark.slow
@@ -219,7 +220,7 @@ def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloade
     directory, calls = shutil.copytree(overloaded.directory, tmp_path / "results"), []
 
     def write_report(directory, *, comparison, figures):
-        calls.append((figures, "no steady state" in " ".join(capsys.readouterr().out.split())))
+        calls.append((figures, "Windows give no verdict" in " ".join(capsys.readouterr().out.split())))
 
     monkeypatch.setattr("ksched.report.write.write_report", write_report)
     monkeypatch.setattr("ksched.report.cache.is_cacheable", lambda experiment: False)
@@ -234,26 +235,3 @@ def test_one_replicate_on_several_workloads_is_not_called_not_significant():
     comparison = invented({w: {"a": {"job_wait_mean": [1.0]}, "b": {"job_wait_mean": [9.0]}} for w in ("x", "y")})
     (statement,) = summary.statements(comparison, "b")
     assert "higher (one replicate, no CI) on 2 of 2" in statement.text
-
-
-def test_the_correlation_time_is_that_of_an_autoregressive_series():
-    series = np.zeros(50_000)
-    for i, noise in enumerate(np.random.default_rng(0).normal(size=len(series) - 1)):
-        series[i + 1] = 0.9 * series[i] + noise
-    assert correlation_time(series) == pytest.approx(1.9 / 0.1, rel=0.15)
-    counts = [batching(series, step * np.arange(8.0)).count for step in (100, 30, 10)]
-    assert counts == [8, 4, 0]
-
-
-def test_backlog_and_merging():
-    assert backlog(np.array([0.0, 1, 2, 9]), np.array([0, 5, np.inf, 0])).tolist() == [0, 1, 2, 1]
-    assert merged(np.array([1.0, 3, 5, 7]), 2).tolist() == [2, 6]
-
-
-@pytest.mark.parametrize(
-    ("pooled", "expected"), [((4, 8), (2, 6)), ((2.5, 5), (0.5, 4.5)), ((3, 6), None)], ids=["total", "mean", "peak"]
-)
-def test_a_metric_is_split_among_windows_only_if_the_parts_add_up(pooled, expected):
-    weights = [(np.array([[1.0, 1], [3, 3]]), True)]
-    parts = estimates.contributions(np.array([[1.0, 2], [3, 6]]), np.array(pooled), weights)
-    assert (parts and tuple(parts.values)) == expected

@@ -103,11 +103,11 @@ def test_importing_the_statistics_loads_no_scipy() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("measure", [coverage.draw_coverage, coverage.window_coverage])
-def test_intervals_cover_sjf_against_fifo_on_heavy_tails_where_student_does_not(measure) -> None:
-    found, same = (measure("70% load, sigma 1.8", pair, 8, rounds=200, seed=1) for pair in ("SJF", "A/A"))
-    assert found.student < 0.88 and min(found.absolute, found.relative) >= 0.92
-    assert found.with_interval > 0.5 and same.significant <= 0.05
+def test_the_typical_change_is_covered_on_heavy_tails_where_student_misses_the_mean() -> None:
+    queue = "70% load, sigma 1.8"
+    found, same = (coverage.draw_coverage(queue, pair, 8, rounds=400, seed=1) for pair in ("SJF", "A/A"))
+    assert found.student < 0.88 and found.typical >= 0.92
+    assert found.significant > 0.9 and same.significant <= 0.05
 
 
 def test_the_queue_agrees_with_pollaczek_and_khinchine() -> None:

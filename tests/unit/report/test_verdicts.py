@@ -1,0 +1,141 @@
+"""When simulated policies get a verdict, and what is stated beside it."""
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.report.analysis.estimates import NOT_ON_TRACE, OPPOSITE_MEANS
+from ksched.report.export.latex import escape, main_table
+from ksched.report.page import summary
+from ksched.report.page.sections.explanation import bounds_of, cause, gap_closed
+from ksched.report.page.terms import display_name
+from ksched.traces import from_jobs
+from ksched.traces.edit import TraceEdits, edit_trace
+
+pytestmark = pytest.mark.slow
+NODE = [{"name": "n0", "cpu": 4, "mem_gb": 64}]
+QUIET = {"jobs": 1, "progress": False}
+REPLAY = {"expand": "pods", "estimates": "run-time"}
+POLICIES = {"fifo": "Fifo", "sjf": "ShortestJobFirst"}
+
+
+class Gambler:
+    """Shortest job first, but nothing starts for a day once a job of 77 s has arrived twice."""
+
+    name = "Gambler"
+
+    def __init__(self):
+        self.seen = set()
+
+    def plan_jobs(self, plan, jobs, nodes):
+        self.seen |= set(jobs.submit_s[jobs.estimate_s == 77].tolist())
+        if len(self.seen) > 1 and plan.now_s < 86_400:
+            plan.wake_at(86_400)
+        else:
+            plan.fill(np.argsort(jobs.estimate_s, kind="stable"))
+
+
+def queue(count=48, **columns):
+    """Jobs of 90 to 130 s that arrive every 80 s at one node."""
+    run = np.random.default_rng(3).integers(90, 130, count)
+    names = [f"j{number}" for number in range(count)]
+    return pd.DataFrame({"job": names, "submit": 80 * np.arange(count), "run": run, "cpu": 4, "mem_gb": 1, **columns})
+
+
+def evaluate(policies, jobs, **keys):
+    return ksched.evaluate(policies, jobs, nodes=NODE, replay=REPLAY, **QUIET, **keys)
+
+
+def wait_row(comparison):
+    return comparison.row(comparison.policies[1], comparison.workloads[0], "job_wait_mean")
+
+
+def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
+    jobs = queue(24)
+    jobs.loc[10, "run"] = 77
+    trace, seeds = from_jobs(jobs, NODE), {False: [], True: []}
+    for draw in range(1, 41):
+        run_us = edit_trace(trace, TraceEdits(draw=draw)).pods["run_us"].to_pylist()
+        seeds[run_us.count(77_000_000) > 1].append(draw)
+    keys = {"primary": ["job_wait_mean"], "replicates": {"draws": 40}, "seed": seeds[False][:14] + seeds[True][:2]}
+    comparison = evaluate({"fifo": "Fifo", "gambler": Gambler}, jobs, **keys).comparison
+    row, pairs = wait_row(comparison), comparison.pairs.query("metric == 'job_wait_mean'")
+    assert (row["n_better"], row["n_worse"]) == (14, 2) and pairs["diff"].mean() > 1000
+    assert row["diff"] < 0 and row["typical_hi"] < 0 and row["p_holm"] < 0.05
+    assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_MEANS)
+    assert summary.finding(comparison).startswith("No winner")
+
+
+class Superstitious:
+    """Shortest job first, but longest first if the very first job runs for 77 s."""
+
+    name = "Superstitious"
+    sign = 0
+
+    def plan_jobs(self, plan, jobs, nodes):
+        if not self.sign and len(jobs.estimate_s):
+            self.sign = -1 if jobs.estimate_s[0] == 77 else 1
+        plan.fill(np.argsort(self.sign * jobs.estimate_s, kind="stable"))
+
+
+def test_a_verdict_needs_the_sign_of_the_trace_itself():
+    jobs, keys = queue(), {"primary": ["job_wait_mean"], "replicates": {"draws": 10}}
+    jobs.loc[0, "run"] = 77
+    comparison = evaluate({"fifo": "Fifo", "it": Superstitious}, jobs, **keys).comparison
+    row = wait_row(comparison)
+    assert row["diff"] > 0 > row["typical_hi"] and row["p_holm"] < 0.05
+    assert row["verdict"] == "undecided" and row["note"].startswith(NOT_ON_TRACE)
+    assert NOT_ON_TRACE in summary.finding(comparison) and "it does best" not in summary.finding(comparison)
+
+
+@pytest.fixture(scope="module")
+def eight_draws():
+    return evaluate(POLICIES, queue(), replicates={"draws": 8}).comparison
+
+
+def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):
+    row = wait_row(eight_draws)
+    assert (row["verdict"], row["n_better"], row["p_typical"]) == ("better", 8, 2 / 2**8)
+    assert eight_draws.row("sjf", eight_draws.workloads[0], "job_wait_p99")["verdict"] == "worse"
+    assert "sjf does best" in summary.finding(eight_draws) and "resampled" in summary.finding(eight_draws)
+
+
+def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():
+    trace = {"generate": {"pods": 120, "nodes": 6}, "replicates": {"draws": 8}}
+    late = {"plugins": ["tests.unit.report.window_policies:Delay"], "args": {"Delay": {"seconds": 600}}}
+    comparison = ksched.evaluate({"fifo": "Fifo", "late": late}, trace, **QUIET).comparison
+    assert wait_row(comparison)["verdict"] == "worse" and comparison.test_count("late", comparison.workloads[0]) <= 6
+
+
+@pytest.mark.parametrize("declared", [False, True])
+def test_latex_has_every_primary_metric(eight_draws, declared):
+    names = ["job_wait_p999", "slowdown_mean", "job_completion_max", "makespan", "pending_p50", "job_wait_p95", "goodput"]
+    comparison = ksched.compare(eight_draws.results, primary=names) if declared else eight_draws
+    headers = " ".join(part.partition(r"\midrule")[0] for part in main_table(comparison).split(r"\toprule")[1:])
+    assert len(comparison.primary) >= 7
+    for metric, part in comparison.primary:
+        assert escape(display_name(comparison.metrics[metric], part)) in headers, metric
+
+
+def test_causes_and_bounds_of_three_jobs():
+    """Under Fifo, the jobs wait 0, 99 and 1,098 s. Shortest first makes that 0, 109 and 98 s."""
+    jobs = queue(3).assign(submit=[0, 1, 2], run=[100, 1000, 10], user=["ann", "ann", "bob"])
+    comparison = evaluate(POLICIES, jobs, primary=["job_wait_mean"]).comparison
+    (workload,) = comparison.workloads
+    parts = comparison.causes("sjf", workload).query("metric == 'job_wait_mean'").set_index("group")["part_s"]
+    expected = {"jobs of user ann": 10 / 3, "jobs of user bob": -1000 / 3, "jobs that run 10 to 60 minutes": 10 / 3}
+    assert parts[list(expected)].to_dict() == pytest.approx(expected)
+    assert "33% of all, make 101% of the gain" in cause(comparison, workload)
+    assert "10 to 60 minutes (33%) lose 10.0 s" in cause(comparison, workload)
+    assert bounds_of(comparison, workload) == {"job_completion_mean": 370, "makespan": 1110, "nodes_used": 1}
+    assert gap_closed(comparison, "sjf", workload, "job_completion_mean", 370) == pytest.approx(990 / 1197)
+
+
+def test_the_recorded_wait_is_beside_a_verdict_and_a_capacity_answer(tmp_path):
+    jobs = queue(4).assign(run=100, start=80 * np.arange(4) + 45)  # simulated waits are 0, 20, 40 and 60 s
+    text = "mean wait is 30.0 s simulated under fifo, and 45.0 s recorded"
+    result = evaluate(POLICIES, jobs)
+    assert text in " ".join(repr(result).split()) and text in result.report(tmp_path, figures=False).read_text()
+    found = ksched.capacity({"fifo": "Fifo"}, jobs, nodes=NODE, target="job_wait_mean<=1s", around=1, **QUIET)
+    assert found.answers["fifo"].value == 2 and text in " ".join(str(found).split())
