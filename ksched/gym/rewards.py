@@ -138,12 +138,13 @@ class OfResults(Reward):
             return _penalized(reference, reference)
 
     def _charge(self, episode: Episode) -> float:
-        def values(run: RunTables) -> tuple[float, Overall | None]:
-            overall = over_all_jobs([self.metric], run).get((self.metric.name, self.part))
-            return self.metric(run).get(self.part, math.nan), overall
+        def overall(run: RunTables) -> Overall | None:
+            return over_all_jobs([self.metric], run).get((self.metric.name, self.part))
 
-        own = values(episode.tables)
-        return 0.0 if own[1] is None else charge(self.metric, {"": own}, {"": values(episode.reference)})
+        if (own := overall(episode.tables)) is None:
+            return 0.0
+        value, reference = (self.metric(run).get(self.part, math.nan) for run in (episode.tables, episode.reference))
+        return charge(self.metric, {"": (value, own)}, {"": (reference, overall(episode.reference))})
 
     def _signed(self, tables: RunTables) -> float:
         values = self.metric(tables)

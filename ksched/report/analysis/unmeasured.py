@@ -66,7 +66,7 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
                 share = covered / len(times) if statistic == "mean" else math.nan
                 found[metric.name, ""] = Overall(_STATISTICS[statistic][1](times), share, has_interval)
         elif has_interval:
-            is_mean = is_job_time(metric) and metric.name.endswith("_mean")
+            is_mean = is_job_time(metric) and statistic == "mean" and len(measured.job_records) > 0
             share = len(measured.job_records) / len(whole.job_records) if is_mean else math.nan
             values = metric(whole).items()
             found |= {(metric.name, part): Overall(one, share, True) for part, one in values if not math.isnan(one)}

@@ -87,7 +87,7 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     unit = shown.suffix.strip()
     x, details = number("part", unit, axis={"tickCount": 4}), tooltip("group", part=unit, jobs="% of the jobs")
     colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
-    bars = mark("bar", x=x, y=category("group", (), sort=None), color=colour, tooltip=details)
+    bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     spec = chart(frame, [bars], 150, panels="panel", independent="y") | {"columns": 2}
     title = f"Parts of the difference in {name_of(metric, '', '')}: {policy} against {comparison.baseline}"
     figure = Figure("causes", title, "The bars of each panel add up to the difference of the means.", spec)
