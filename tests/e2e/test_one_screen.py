@@ -65,8 +65,13 @@ def many_warnings(folder):
 
 
 def windows(folder):
-    held = {"plugins": ["tests.unit.report.window_policies:Delay"], "args": {"Delay": {"seconds": 9000, "before_s": 300}}}
-    return experiment(folder, ORDERS | {"hold": held}, trace(folder) | {"replicates": {"windows": 4, "warm_up": "300s"}})
+    held = {
+        "plugins": ["tests.unit.report.window_policies:Delay"],
+        "args": {"Delay": {"seconds": 9000, "before_s": 300}},
+    }
+    return experiment(
+        folder, ORDERS | {"hold": held}, trace(folder) | {"replicates": {"windows": 4, "warm_up": "300s"}}
+    )
 
 
 @pytest.mark.parametrize("case", [recorded_trace, snapshot, many_policies, many_workloads, many_warnings, windows])
@@ -77,10 +82,10 @@ def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
         done = cli("compare", source, "-o", "out", "-j", "1")
         assert done.code == 0, done.err
         outputs.append((columns, done.err + done.out))
-        print(done.err + done.out, file=open(f"/tmp/st/screen-{case.__name__}.txt", "a"))
     for columns, text in outputs:
-        assert sum(max(1, -(-len(line) // columns)) for line in text.splitlines()) <= 30, text
-        assert "index.html" in text and not re.search(r"[\d.,%\[\]/−+]…", text.replace("-of-", "")), text
+        lines = text.replace(str(tmp_path), ".").splitlines()
+        assert sum(max(1, -(-len(line) // columns)) for line in lines) <= 30, text
+        assert "index.html" in text and not re.search(r"[\d.,%\[\]/−+]…", text), text
         assert all(line.count("[") == line.count("]") for line in text.splitlines() if "   " in line), text
     if case is recorded_trace:
         assert all("70.0 s recorded" in " ".join(text.split()) for _, text in outputs)

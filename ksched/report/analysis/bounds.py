@@ -51,7 +51,8 @@ def lower_bounds(run: RunTables) -> dict[str, float]:
 
 def _has_variable_run_times(run: RunTables) -> bool:
     events = run.optional("job_events")
-    is_resized = events is not None and bool((events["size"].groupby(events["job"]).nunique() > 1).any())
+    running = None if events is None else events[events["size"] > 0]
+    is_resized = running is not None and bool((running["size"].groupby(running["job"]).nunique() > 1).any())
     on_node = run.job_records["jct_s"] - run.job_records["nominal_s"]
     return run.optional("run_times") is not None or is_resized or bool((on_node < -1e-3).any())
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import io
 import math
+import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from rich.cells import cell_len
 from rich.console import Console, Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from ksched.common.nouns import count
@@ -35,7 +36,10 @@ from ksched.report.page.terms import VERDICT_NAMES, replicate_counts
 MOST_LINES = 26
 """With the lines about the runs and the report's path, the command prints at most 30."""
 _MOST_POLICIES = 8
-_NAME = 20
+_FEWEST_POLICIES = 3
+_TITLE = 14
+_NAME, _SHORTEST_NAME = 24, 11
+_GAP = "  "
 
 
 class _Block(NamedTuple):
@@ -47,11 +51,11 @@ class _Block(NamedTuple):
 
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
-    opening = [Text(summary.finding(comparison), style="bold"), *map(Text, explanation(comparison))]
-    blocks, warnings = list(_blocks(comparison)), validity.warnings(comparison, with_notes=False)
+    sentences, causes = re.split(r"(?<=\.) ", summary.finding(comparison)), list(map(Text, explanation(comparison)))
+    blocks, warnings = list(_blocks(comparison, _MOST_POLICIES)), validity.warnings(comparison, with_notes=False)
     notes, marks = validity.import_notes(comparison), legends(comparison)
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
-    header = ["", "", "value", "typical change [95% CI]" if is_typical else "change"]
+    header = ["", "value", "typical change [95% CI]" if is_typical else "change"]
     header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 else [""]
 
     def screen(shown_blocks: int, shown_warnings: int, shown_notes: int) -> Group:
@@ -60,25 +64,41 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
             lines.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", style="yellow"))
         printed = "".join(text.plain for block in blocks[:shown_blocks] for row in block.rows for text in row)
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes]]
-        table = _table(header, blocks[:shown_blocks])
-        return Group(*opening, "", table, *[""] * bool(lines), *lines, *(Text(text, style="dim") for text in dim))
+        opening, table = [Text(" ".join(sentences), "bold"), *causes], _table(header, blocks[:shown_blocks], width)
+        return Group(*opening, "", *table, *[""] * bool(lines), *lines, *(Text(text, style="dim") for text in dim))
 
-    console, shown = Console(width=width, file=io.StringIO()), [1, 0, 0]
+    # `compare` has printed such a warning before the runs too.
+    repeated = (text for text in warnings if re.match(r"Windows give no verdict|\d+ \w+ cannot give a verdict", text))
+    most_lines = MOST_LINES - sum(math.ceil(len(f"warning: {text}") / width) for text in repeated)
+    console = Console(width=width, file=io.StringIO())
+
+    def fits(*counts: int) -> bool:
+        return len(console.render_lines(screen(*counts))) <= most_lines
+
+    shown = [1, min(1, len(warnings)), 0]
+    if not fits(*shown):
+        blocks = list(_blocks(comparison, _FEWEST_POLICIES))
+    shown[1] *= fits(*shown)
+    if not fits(*shown):
+        sentences.append("More with --verbose.")
+    while len(sentences) > 2 and not fits(*shown):
+        del sentences[-2]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):
         while shown[part] < most:
             more = [number + (at == part) for at, number in enumerate(shown)]
-            if len(console.render_lines(screen(*more))) > MOST_LINES:
+            if not fits(*more):
                 break
             shown = more
     return screen(*shown)
 
 
-def _blocks(comparison: Comparison) -> Iterator[_Block]:
+def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
     """Yield the metric of the finding on each workload; for one workload also JCT and the other primary metrics."""
     lead = separating_column(comparison)
     if len(comparison.workloads) > 1:
         name = column_name(comparison, lead)
-        yield from (_Block(f"{one}: {name}", _rows(comparison, one, lead)) for one in comparison.workloads[:MOST_LINES])
+        for one in comparison.workloads[:MOST_LINES]:
+            yield _Block(f"{one}: {name}", _rows(comparison, one, lead, policies))
         return
     main = main_columns(comparison)
     tested = [
@@ -87,16 +107,16 @@ def _blocks(comparison: Comparison) -> Iterator[_Block]:
     tested.sort(key=lambda one: "worse" not in set(rows_of(comparison.frame, one)["verdict"]))
     for column in dict.fromkeys([lead, *main[:1], *tested]):
         if column == lead or set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}:
-            yield _Block(column.title, _rows(comparison, comparison.workloads[0], column))
+            yield _Block(column.title, _rows(comparison, comparison.workloads[0], column, policies))
 
 
-def _rows(comparison: Comparison, workload: str, column: Column) -> list[list[Text]]:
+def _rows(comparison: Comparison, workload: str, column: Column, policies: int) -> list[list[Text]]:
     sign = -1 if comparison.metrics[column.metric].better == "higher" else 1
     means = {
         policy: sign * comparison.mean(policy, workload, column.metric, column.part) for policy in comparison.policies
     }
     best = sorted(comparison.policies[1:], key=lambda one: math.inf if math.isnan(means[one]) else means[one])
-    omitted, shown = best[_MOST_POLICIES - 1 :], column_scale(comparison, [column], [workload])
+    omitted, shown = best[policies - 1 :], column_scale(comparison, [column], [workload])
     rows = []
     for policy in (policy for policy in comparison.policies if policy not in omitted):
         own, row = metric_cell(comparison, policy, workload, column, shown), cell(comparison, policy, workload, column)
@@ -115,17 +135,49 @@ def _rows(comparison: Comparison, workload: str, column: Column) -> list[list[Te
     return rows
 
 
-def _table(header: Sequence[str], blocks: Sequence[_Block]) -> Table:
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
-    table.add_column(header[0], max_width=_NAME, overflow="fold")
-    table.add_column(header[1], max_width=_NAME, overflow="ellipsis", no_wrap=True)
-    for title in header[2:4]:
-        table.add_column(Text(title), justify="right", no_wrap=True)
-    table.add_column(header[4], no_wrap=True)
-    for block in blocks:
-        # A title that wraps uses the lines of the rows below it.
-        lines = [line.plain.rstrip() for line in Text(block.title).wrap(Console(file=io.StringIO()), _NAME - 6)]
-        titles = [*lines[: len(block.rows) - 1], " ".join(lines[len(block.rows) - 1 :])]
-        for number, row in enumerate(block.rows):
-            table.add_row(Text(titles[number] if number < len(titles) else "", "bold"), *row)
-    return table
+def _table(header: Sequence[str], blocks: Sequence[_Block], width: int) -> list[Text]:
+    """Lay out the lines. If they are too wide, titles go above their rows, and then names and counts give way."""
+
+    def padded(row: Sequence[Text]) -> list[Text]:
+        return [*(text.copy() for text in row), *(Text() for _ in range(4 - len(row)))]
+
+    head = padded([Text(text, "bold") for text in header])
+    bodies = [list(map(padded, block.rows)) for block in blocks]
+    rows = [head, *(row for body in bodies for row in body)]
+
+    def spare() -> int:
+        return width - sum(max(row[at].cell_len for row in rows) + len(_GAP) for at in (1, 2, 3))
+
+    if spare() < _SHORTEST_NAME:
+        for row in rows:
+            row[3].plain = re.sub(r"^\w+/\w+/\w+ ?", "", row[3].plain)
+    longest = max(_SHORTEST_NAME, min(_NAME, spare()))
+    for row in rows:
+        row[0].plain = _shortened(row[0].plain, longest)
+    widths = [max(row[at].cell_len for row in rows) for at in range(4)]
+    console = Console(file=io.StringIO())
+    titles = [[line.plain.rstrip() for line in Text(block.title).wrap(console, _TITLE)] for block in blocks]
+    margin = max((cell_len(line) for lines in titles for line in lines), default=0) + len(_GAP)
+    if margin > spare() - widths[0] or any(len(lines) > len(body) for lines, body in zip(titles, bodies, strict=True)):
+        margin = 0
+
+    def line(title: str, row: Sequence[Text]) -> Text:
+        for text, size, side in zip(row, widths, ("left", "right", "right", "left"), strict=True):
+            (text.pad_right if side == "left" else text.pad_left)(size - text.cell_len)
+        found = Text.assemble(
+            (title + " " * (margin - cell_len(title)), "bold") if margin else "", Text(_GAP).join(row)
+        )
+        found.rstrip()
+        return found
+
+    lines = [line("", head)]
+    for block, title, body in zip(blocks, titles, bodies, strict=True):
+        lines += [] if margin else [Text(block.title, "bold")]
+        lines += [line(title[number] if number < len(title) else "", row) for number, row in enumerate(body)]
+    return lines
+
+
+def _shortened(name: str, longest: int) -> str:
+    """Leave out the middle of a long name, since variants differ at the end."""
+    end = longest // 2
+    return name if len(name) <= longest else f"{name[: longest - end - 1]}\N{HORIZONTAL ELLIPSIS}{name[-end:]}"

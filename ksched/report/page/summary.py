@@ -268,6 +268,9 @@ def _unproven(ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:
     groups: dict[str, list[str]] = {}
     for policy, text in rivals.items():
         groups.setdefault(states.get(policy, "not significant"), []).append(text)
+    for names in groups.values():
+        if len(names) > _MOST_EXPLAINED + 1:
+            names[_MOST_EXPLAINED:] = [f"{len(names) - _MOST_EXPLAINED} more policies"]
     return "".join(f" {subject} over {listed(names)} is {state}." for state, names in groups.items())
 
 

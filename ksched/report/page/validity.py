@@ -190,6 +190,8 @@ def _replication(comparison: Comparison) -> list[str]:
     if not len(rows) or leading_metrics(comparison.defined):
         return []
     tests = min(comparison.test_count(*cell) for cell in zip(rows["policy"], rows["workload"], strict=True))
+    if rows["p_typical"].isna().all():  # nothing was tested yet, but every metric that differs would be
+        tests = int(rows.groupby(["policy", "workload"]).size().min())
     has_verdict = rows["verdict"].isin(["better", "worse", "higher", "lower"]).any()
     text = unreachable(int(rows["n"].max()), tests, comparison.replicate_name)
     return [f"{capitalised(text)}."] if text and not has_verdict else []

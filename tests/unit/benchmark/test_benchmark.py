@@ -55,8 +55,7 @@ def test_a_public_trace_is_judged_by_its_whole_replay():
     )
     # Holding the first window's jobs halves the times of the others: the geometric mean would be a speed-up.
     values, whole = {"default": [100] * 4, "mine": [700, 50, 50, 50]}, {"default": 100, "mine": 212.5}
-    estimate = Estimate(PairedDifference(4), (-52.9, math.nan, math.nan))
-    measured = Measurements(values, {}, whole, {"default": estimate})
+    measured = Measurements(values, {}, whole)
     row = Scorecard("mine", "mine", {"kth": measured}, Path()).frame.iloc[0]
     assert (row["speedup"], row["value"], row["verdict"]) == (100 / 212.5, 212.5, "no CI")
 

@@ -64,13 +64,14 @@ def test_policies_share_each_draw_and_a_stored_trace_draws_from_its_generator():
     assert hashes[:2] == hashes[2:] and hashes[0] != hashes[1]
     stored = trace_of(plan({"generate": GENERATOR})[0])
     assert [spec.trace["content_hash"] for spec in plan({"path": stored, "replicates": {"draws": 2}})] == hashes[:2]
-    assert suggest_replicates(stored) == {"draws": 5}
+    assert suggest_replicates(stored, 5) == {"draws": 5}
 
 
 @pytest.mark.parametrize(
     ("options", "keys", "named"),
     [
-        ({"draws": 3}, {}, "generator"),
+        ({"draws": 3, "resample": "users"}, {}, "two users"),
+        ({"windows": 3, "resample": "days"}, {}, "applies to draws"),
         ({"draws": 3, "windows": 3}, {}, "one of"),
         ({"draws": 3, "separate": True}, {}, "separate"),
         ({"windows": 30}, {}, "30"),
@@ -87,7 +88,14 @@ def test_impossible_replicates_are_refused(options, keys, named):
         plan({"path": steady(), "replicates": options}, **keys)
 
 
-@pytest.mark.parametrize(("shape", "seeds"), [((400,), 8), ((200,), 4), ((199,), 3), ((400, 0), 3), ((400, 1, 900), 8)])
-def test_a_bare_trace_has_windows_only_if_it_has_enough_jobs(shape, seeds, tmp_path):
+@pytest.mark.parametrize(
+    ("shape", "expected"), [((400,), 8), ((200,), 4), ((199,), None), ((400, 0), None), ((400, 1, 900), 8)]
+)
+def test_windows_are_suggested_only_for_enough_jobs(shape, expected):
+    assert suggest_replicates(steady(*shape), 12) == (expected and {"windows": expected})
+
+
+@pytest.mark.parametrize(("shape", "seeds"), [((50,), 12), ((49,), 3), ((400, 0), 3), ((3001,), 8)])
+def test_a_bare_trace_has_draws_if_it_is_small_and_otherwise_windows(shape, seeds, tmp_path):
     write_trace(steady(*shape), tmp_path)
     assert len(load_experiment(tmp_path, replicate=True).axes["seed"].values) == seeds

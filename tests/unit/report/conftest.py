@@ -27,8 +27,8 @@ FOUR = {
 
 @pytest.fixture(scope="session")
 def timed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Four policies, one workload, five seeds, replayed by timestamp; one run failed."""
-    plan = Plan(FOUR, failed=[("best-fit", "demo", 44)])
+    """Four policies, one workload, nine seeds, replayed by timestamp; one run failed."""
+    plan = Plan(FOUR, seeds=range(42, 51), failed=[("best-fit", "demo", 44)])
     return fabricate(tmp_path_factory.mktemp("timed"), plan)
 
 

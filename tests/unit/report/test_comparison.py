@@ -15,12 +15,19 @@ from ksched.errors import InputError
 from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
 from ksched.report.analysis.collection import _aligned
-from ksched.report.analysis.comparison import _correct, _shape, _skew_note
+from ksched.report.analysis.comparison import _correct, _shape
 from ksched.report.page import summary
 from ksched.report.page.headlines import headline_columns
 from tests.unit.messages import Mentions, pattern
 
 from .fabricated import Effect, Plan, fabricate
+
+
+@pytest.fixture(scope="module")
+def six(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Two policies and the fewest seeds that allow a test."""
+    policies = {"default": Effect(), "free-memory": Effect(fail=0.2, wait_s=6.0, imbalance=0.06, placement=1)}
+    return fabricate(tmp_path_factory.mktemp("six"), Plan(policies, seeds=range(6), pods=100, samples=20, nodes=4))
 
 
 def row(comparison: Comparison, policy: str, name: str, part: str = "", workload: str | None = None) -> dict:
@@ -40,12 +47,12 @@ def test_the_first_policy_is_the_baseline_and_has_no_rows_of_its_own(found: Comp
 
 
 PLANTED = [
-    ("free-memory", "scheduled_pods", "", "worse", 5),
-    ("free-memory", "job_wait_p99", "", "worse", 5),
-    ("best-fit", "stranded_mean", "cpu", "better", 4),
-    ("default-again", "scheduled_pods", "", "equal", 5),
-    ("default-again", "pending_mean", "", "equal", 5),
-    ("free-memory", "pending_p95", "", "exploratory", 5),
+    ("free-memory", "scheduled_pods", "", "worse", 9),
+    ("free-memory", "job_wait_p99", "", "worse", 9),
+    ("best-fit", "stranded_mean", "cpu", "better", 8),
+    ("default-again", "scheduled_pods", "", "equal", 9),
+    ("default-again", "pending_mean", "", "equal", 9),
+    ("free-memory", "pending_p95", "", "exploratory", 9),
 ]
 
 
@@ -57,12 +64,12 @@ def test_planted_differences_are_found(
     assert (told["verdict"], told["n"]) == (verdict, n)
     if verdict != "equal":
         assert told["lo"] <= told["diff"] <= told["hi"]
-        assert told["lo"] * told["hi"] > 0
+        assert told["lo"] * told["hi"] > 0 and told["typical_lo"] * told["diff"] > 0 < told["typical_hi"] * told["diff"]
         assert told["relative"] == pytest.approx(100 * told["diff"] / told["baseline"])
 
 
 def test_a_pair_needs_both_runs(found: Comparison) -> None:
-    """best-fit failed on seed 44: four pairs, and the baseline's mean is over these four only."""
+    """best-fit failed on seed 44: eight pairs, and the baseline's mean is over these eight only."""
     told = row(found, "best-fit", "scheduled_pods")
     runs = found.per_run[(found.per_run["metric"] == "scheduled_pods") & (found.per_run["policy"] == "default")]
     assert told["baseline"] == runs.loc[runs["seed"] != "44", "value"].mean()
@@ -109,32 +116,34 @@ FAMILY = [
     ("something else", [1.0, 2.0, 3.0], 0.02, 0.04),
     ("another", [1.0, -2.0, 3.0], 0.5, 0.5),
     ("equal in every pair, so no test", [0.0, 0.0, 0.0], 1.0, 1.0),
+    ("tied too often to be significant, so no test", [0.0, 0.0, 3.0], 0.6, 0.6),
     ("not tested", [5.0], math.nan, math.nan),
 ]
 
 
 def test_holm_runs_over_a_family_and_counts_restatements_once() -> None:
     rows = [
-        {"shape": _shape(d), "p": p, "diff": sum(d), "note": "", "better": "none", "family": "primary"}
+        {"shape": _shape(d), "p_typical": p, "can_reject": len(d) > 1 and all(d), "diff": sum(d), "note": ""}
+        | {"better": "none", "family": "primary"}
         for _, d, p, _ in FAMILY
     ]
-    beside = {"shape": (1.0,), "p": 1e-9, "diff": 1.0, "note": "", "better": "lower", "family": "secondary"}
+    beside = {"shape": (1.0,), "p_typical": 1e-9, "diff": 1.0, "note": "", "better": "lower", "family": "secondary"}
     _correct([*rows, beside])
     assert (math.isnan(beside["p_holm"]), beside["verdict"]) == (True, "exploratory")
     assert [row["p_holm"] for row in rows] == pytest.approx([row[3] for row in FAMILY], nan_ok=True)
 
 
 @pytest.mark.slow
-def test_metrics_that_restate_each_other_share_their_p(small: Path) -> None:
+def test_metrics_that_restate_each_other_share_their_p(six: Path) -> None:
     twins = ["scheduled_pods", "unscheduled_pods", "pending_censored"]
-    mine = compare(open_results(small), primary=twins).frame.query("policy == 'free-memory' and metric in @twins")
-    assert len(mine) == 3 and (mine["p_holm"] == mine["p"]).all()
+    mine = compare(open_results(six), primary=twins).frame.query("policy == 'free-memory' and metric in @twins")
+    assert len(mine) == 3 and (mine["p_holm"] == mine["p_typical"].max()).all() and mine["p_holm"].max() < 0.1
 
 
 @pytest.mark.slow
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
     pods, times = [("scheduled_pods", "")], [("job_wait_p99", ""), ("job_wait_mean", "")]
-    states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance", "allocation")]
+    states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance")]
     assert list(found.primary) == [*pods, *times, *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]
     assert list(found_inflated.primary) == [*pods, *states, ("failed_pods", "")]
@@ -142,15 +151,15 @@ def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: 
 
 
 @pytest.mark.slow
-def test_only_the_family_the_file_declares_is_tested(small: Path, tmp_path: Path) -> None:
-    shutil.copytree(small, tmp_path / "r")
+def test_only_the_family_the_file_declares_is_tested(six: Path, tmp_path: Path) -> None:
+    shutil.copytree(six, tmp_path / "r")
     with (tmp_path / "r" / "experiment.yaml").open("a") as file:
         file.write("primary: [pending p99, imbalance_mean.gpu, stranded_mean]\n")
     comparison = compare(open_results(tmp_path / "r"))
     stranded = [("stranded_mean", part) for part in ("cpu", "memory", "gpu")]
     assert list(comparison.primary) == [("pending_p99", ""), ("imbalance_mean", "gpu"), *stranded]
     tested = comparison.frame[comparison.frame["p_holm"].notna()]
-    assert set(zip(tested["metric"], tested["part"], strict=True)) <= set(comparison.primary)
+    assert len(tested) and set(zip(tested["metric"], tested["part"], strict=True)) <= set(comparison.primary)
     others = comparison.frame.loc[comparison.frame["family"] == "secondary", "verdict"]
     assert set(others) <= {"exploratory", "equal", "untested"}
     assert summary.tested_text(comparison) == Mentions("primary", "p99", "GPU", "imbalance")
@@ -173,15 +182,6 @@ def test_a_relative_difference_has_the_interval_of_a_ratio(found: Comparison) ->
     expected = s.relative_difference(pairs["value"], pairs["baseline"])
     assert (told["relative"], told["relative_lo"], told["relative_hi"]) == pytest.approx(expected)
     assert told["relative_lo"] != pytest.approx(100 * told["lo"] / told["baseline"])
-
-
-def test_skewed_differences_come_with_the_studentised_interval() -> None:
-    found = s.paired_difference([1.0, 1.1, 0.9, 1.2, 1.0, 9.0], np.zeros(6))
-    (note,) = _skew_note(found, np.array([1.0, 1.1, 0.9, 1.2, 1.0, 9.0]), "s", "key")
-    low, high = s.studentised_interval([1.0, 1.1, 0.9, 1.2, 1.0, 9.0], key="key")
-    assert note == Mentions("skewed", f"[+{low:.2f}, +{high:.2f}] s")
-    even = np.array([1.0, 2.0, 3.0, 4.0, 5.0, 6.0])
-    assert not list(_skew_note(s.paired_difference(even, np.zeros(6)), even, "s", "key"))
 
 
 @pytest.mark.slow
@@ -253,7 +253,7 @@ def test_a_policy_without_a_finished_baseline_is_not_compared(tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(small: Path) -> None:
+def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(six: Path) -> None:
     @metric("late_pods", title="Pods that waited over 5 s", unit="pods", better="lower")
     def late_pods(run: RunTables) -> float:
         """Pods that waited longer than five seconds."""
@@ -263,12 +263,12 @@ def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(small: Path) 
     def broken(run: RunTables) -> float:
         raise ValueError("no")
 
-    comparison = compare(open_results(small), metrics=[broken, late_pods], primary=["late_pods", "broken"])
+    comparison = compare(open_results(six), metrics=[broken, late_pods], primary=["late_pods", "broken"])
     assert list(comparison.failed_metrics) == ["broken"]
     assert "metric 'broken' failed: ValueError: no" in str(comparison.failed_metrics["broken"])
     assert "broken" not in set(comparison.per_run["metric"]) | set(comparison.frame["metric"])
     late = row(comparison, "free-memory", "late_pods")
-    assert late["diff"] > 0 and late["p_holm"] == late["p"]
+    assert late["diff"] > 0 and late["p_holm"] == late["p_typical"] == 2 / 2**6
 
 
 @pytest.mark.slow
@@ -289,7 +289,7 @@ def test_pairs_hold_the_differences_behind_a_row(found: Comparison) -> None:
     for name in ("scheduled_pods", "pending_p95"):
         told = row(found, "best-fit", name)
         differences = found.differences("best-fit", "demo", name)
-        assert list(differences) == ["42", "43", "45", "46"]
+        assert list(differences) == [str(seed) for seed in range(42, 51) if seed != 44]
         assert np.mean(list(differences.values())) == pytest.approx(told["diff"])
 
 
@@ -317,7 +317,7 @@ def test_the_summary_is_over_seeds(found: Comparison) -> None:
     summary = found.summary()
     mine = summary[(summary["policy"] == "best-fit") & (summary["metric"] == "scheduled_pods")].iloc[0]
     values = found.per_run[(found.per_run["policy"] == "best-fit") & (found.per_run["metric"] == "scheduled_pods")]
-    assert (mine["n"], mine["mean"]) == (4, values["value"].mean())
+    assert (mine["n"], mine["mean"]) == (8, values["value"].mean())
     assert not math.isnan(mine["sd"])
 
 

@@ -107,7 +107,7 @@ def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) ->
     first, second = control_plane.section(found, "demo").sentences
     assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
-    assert "packing" in second and f"{found.row('packing', 'demo', 'startup_mean')['relative']:+.1f}% [" in second
+    assert "packing" in second and f"{found.row('packing', 'demo', 'startup_mean')['relative']:+.1f}%; " in second
     assert "of it is pulling images and 3.0" in second
 
 

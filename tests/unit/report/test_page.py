@@ -47,10 +47,10 @@ def digests(directory: Path) -> dict[str, str]:
 def test_page_tables_and_figures_are_there(written: Path) -> None:
     names = set(digests(written))
     tables = {"comparison", "summary", "pairs", "per_run", "overlap", "censoring", "runs"}
-    tables |= {"divergence", "divergence_scores"}
+    tables |= {"divergence", "divergence_scores", "causes", "bounds"}
     assert {f"report/tables/{t}.{e}" for t in tables for e in ("parquet", "csv")} <= names
     figures = {"seeds", "differences", "allocated", "imbalance", "stranded", "nodes", "unscheduled"}
-    figures |= {"pending", "completion", "queue_length"}
+    figures |= {"pending", "completion", "queue_length", "causes", "wait_tail", "completion_tail"}
     assert {n for n in names if "figures" in n} == {f"report/figures/{f}.{e}" for f in figures for e in ("svg", "pdf")}
     assert [p.name for p in written.iterdir() if "report" in p.name] == ["report"]
 
@@ -120,7 +120,7 @@ def test_the_page_says_what_a_reader_needs(written: Path) -> None:
     for text in [
         "Does more weight on free memory schedule more pods?",
         "Mean JCT",
-        "1 of 20 runs failed",
+        "1 of 36 runs failed",
         "the plugin BestFit returned NaN for node n-3",
         "demo, seed 44: no finished run of best-fit",
         "Insufficient memory",
@@ -178,10 +178,10 @@ def figure(comparison: Comparison, name: str, workload: str = "demo") -> charts.
 def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> None:
     drawn = data_of(figure(found, "differences"))
     rows = found.frame[found.frame["metric"] == "job_wait_p99"].set_index("policy")
-    panel = drawn[drawn["panel"] == "P99 job wait (s)"].set_index("policy")
+    panel = drawn[drawn["panel"] == "P99 job wait (%)"].set_index("policy")
     for policy in ("free-memory", "best-fit"):
         assert panel.loc[policy, ["diff", "lo", "hi"]].tolist() == pytest.approx(
-            rows.loc[policy, ["diff", "lo", "hi"]].tolist(), rel=1e-4
+            rows.loc[policy, ["typical", "typical_lo", "typical_hi"]].tolist(), rel=1e-4
         )
 
 
@@ -263,11 +263,11 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
     names = table.apply(lambda row: capitalised(name_of(row["metric"], row["title"], row["part"] or "")), axis=1)
     drawn = frame_of(specs["figure-1-differences"])
     for row in drawn.itertuples():
-        title = row.panel.removesuffix(" (s)").removesuffix(" (pp)")
+        title = row.panel.removesuffix(" (%)").removesuffix(" (pp)")
         said = table[(table["policy"] == row.policy) & (names == title)].iloc[0]
-        assert (row.diff, row.verdict) == (pytest.approx(said["diff"], rel=1e-4), said["verdict"])
+        assert (row.diff, row.verdict) == (pytest.approx(np.nan_to_num(said["typical"]), rel=1e-4), said["verdict"])
         if row.interval != "none":
-            assert (row.lo, row.hi) == pytest.approx((said["lo"], said["hi"]), rel=1e-4)
+            assert (row.lo, row.hi) == pytest.approx((said["typical_lo"], said["typical_hi"]), rel=1e-4)
     summary = tables["summary"]
     bars = frame_of(specs["figure-1-unscheduled"]).groupby("policy")["pods"].sum()
     missed = summary[summary["metric"] == "unscheduled_pods"].set_index("policy")["mean"]
@@ -278,8 +278,8 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
 def grid(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     """Three policies on six workloads; "good" is best everywhere."""
     effects = {"default": Effect(fail=0.2), "good": Effect(placement=1), "middle": Effect(fail=0.1, placement=2)}
-    plan = Plan(effects, traces=[f"w{i}" for i in range(6)], seeds=(1, 2), pods=120, samples=40, mode="inflate")
-    return compare(open_results(fabricate(tmp_path_factory.mktemp("grid"), plan)))
+    plan = Plan(effects, traces=[f"w{i}" for i in range(6)], seeds=range(6), pods=120, samples=40, mode="inflate")
+    return compare(open_results(fabricate(tmp_path_factory.mktemp("grid"), plan)), primary=["scheduled_pods"])
 
 
 @pytest.fixture(scope="module")
@@ -354,7 +354,8 @@ def test_the_terminal_table_fits(found: Comparison, found_inflated: Comparison, 
         console.print(comparison_table(comparison, width=width))
         text = console.export_text()
         assert max(len(line.rstrip()) for line in text.splitlines()) <= width
-        assert "Scheduled pods" in text and "not significant" in text and "free-memory" in text
+        assert "Scheduled pods" in text and "free-memory" in text
+        assert ("worse" if comparison is found else "too few replicates") in " ".join(text.split())
 
 
 def test_an_unwritable_directory_is_one_message(tmp_path: Path) -> None:
@@ -387,6 +388,9 @@ def test_the_command_prints_the_table_and_writes_the_page(
     directory = tmp_path / "results"
     shutil.copytree(small, directory)
     report(directory, baseline="free-memory", figures=False)
+    short = capsys.readouterr().out
+    assert "more scheduled pods than free-memory" in " ".join(short.split()) and len(short.splitlines()) <= 30
+    report(directory, baseline="free-memory", figures=False, verbose=True)
     out = capsys.readouterr().out
     assert "the difference from free-memory" in " ".join(out.split())
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
@@ -403,6 +407,6 @@ def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Pa
     done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
     assert "CONSOLE" not in done.stderr
     assert done.stdout.count("<option>free-memory</option>") == 2, "the Gantt chart has two panels"
-    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 10
+    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 13
     for chart in re.findall(r'<svg[^>]*class="marks".*?</svg>', done.stdout, flags=re.S):
         assert re.search(r"role-mark[^>]*><(path|line|text)", chart), "a blank chart is an SVG without data marks"

@@ -78,10 +78,11 @@ def test_offered_load_is_that_of_the_measured_jobs() -> None:
 
 
 def test_the_headline_counts_windows(windows: Comparison) -> None:
-    assert summary.finding(windows) == Mentions(MINE, "better in 2 of 3 windows", "worse in 1")
+    assert summary.finding(windows) == Mentions(MINE, "better in 2 of 3 windows", "too few replicates")
     row = windows.row(MINE, "workload", "pending_mean")
     assert row["diff"] == pytest.approx(-8 / 3)
-    assert row["method"] == "widened t" and row["lo"] < 0 < row["hi"]
+    assert row["method"] == "t" and row["lo"] < 0 < row["hi"]
+    assert (row["n_better"], row["n_tied"], row["n_worse"], row["verdict"]) == (2, 0, 1, "untested")
     assert "Each window was replayed separately" in " ".join(validity.warnings(windows))
 
 
@@ -112,7 +113,7 @@ def test_gantt_bars_are_the_pods(windows: Comparison, monkeypatch: pytest.Monkey
 
 def test_the_latex_table_is_escaped(windows: Comparison) -> None:
     text = main_table(windows)
-    assert text.isascii() and r"{my\_policy} & {11.3 s} & {1.33 s}" in text
+    assert text.isascii() and r"{my\_policy} & {1.33 s} & {11.3 s}" in text
     assert text.count("%") - text.count(r"\%") == 1 and text.count("{") == text.count("}")
 
 

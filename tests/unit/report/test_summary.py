@@ -256,7 +256,7 @@ def test_how_many_seeds_one_percent_takes_is_said(found: Comparison) -> None:
         for line in validity.describe_power(found, "demo", Column("scheduled_pods", "", "Scheduled pods"))
         if line.startswith("best-fit")
     ]
-    assert re.search(r"\b4 seeds .*\d.* 1% \D+[0-9,]+\D+[0-9,]+", text)
+    assert re.search(r"\b8 seeds .*\d.* 1% \D+[0-9,]+\D+[0-9,]+", text)
 
 
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:

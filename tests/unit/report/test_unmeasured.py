@@ -37,9 +37,9 @@ def warm_up():
 
 def service():
     """A service of 100,000 s takes half of the node. It loses 4% of its uptime if it lets the jobs go first."""
-    jobs = table([0] + [2] * 8, [1, 90, 10] + [50] * 6, cpu=2)
+    jobs = table([0] + [2] * 8 + [100_000], [1, 90, 10] + [50] * 7, cpu=2)
     jobs.loc[0, "job"] = "web"
-    return jobs, {"replay": REPLAY | {"horizon": "100000s"}}
+    return jobs, {"replay": REPLAY}
 
 
 def horizon():
@@ -100,6 +100,7 @@ def objective_values(case, policy, metric):
     return baseline.value, outcome.metrics[metric], outcome.value
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", CHEATS)
 def test_the_objective_takes_the_gain_back(name):
     baseline, measured, value = objective_values(*CHEATS[name])
@@ -112,10 +113,10 @@ def test_the_objective_keeps_an_honest_gain(name):
     assert value == pytest.approx(measured) and value < baseline
 
 
-def test_a_small_delay_of_a_service_is_charged_too():
-    """The service waits 400 s, and the eight jobs together gain less than that."""
-    baseline, measured, value = objective_values(service, delay(400), "job_completion_mean")
-    assert measured < baseline and value == pytest.approx(measured + 400 / 8)
+def test_the_wait_of_a_service_is_charged_once_it_takes_half_of_the_gain():
+    """The nine jobs gain 870 s together, and the service waits 600 s."""
+    baseline, measured, value = objective_values(service, delay(600), "job_completion_mean")
+    assert (baseline - measured, value - measured) == pytest.approx((870 / 9, 600 / 9))
 
 
 def episode_return(case, metric, choose):

@@ -58,10 +58,10 @@ def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
     for draw in range(1, 41):
         run_us = edit_trace(trace, TraceEdits(draw=draw)).pods["run_us"].to_pylist()
         seeds[run_us.count(77_000_000) > 1].append(draw)
-    keys = {"primary": ["job_wait_mean"], "replicates": {"draws": 40}, "seed": seeds[False][:14] + seeds[True][:2]}
+    keys = {"primary": ["job_wait_mean"], "replicates": {"draws": 40}, "seed": seeds[False][:18] + seeds[True][:2]}
     comparison = evaluate({"fifo": "Fifo", "gambler": Gambler}, jobs, **keys).comparison
     row, pairs = wait_row(comparison), comparison.pairs.query("metric == 'job_wait_mean'")
-    assert (row["n_better"], row["n_worse"]) == (14, 2) and pairs["diff"].mean() > 1000
+    assert (row["n_better"], row["n_worse"]) == (18, 2) and pairs["diff"].mean() > 1000
     assert row["diff"] < 0 and row["typical_hi"] < 0 and row["p_holm"] < 0.05
     assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_MEANS)
     assert summary.finding(comparison).startswith("No winner")
@@ -110,7 +110,15 @@ def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():
 
 @pytest.mark.parametrize("declared", [False, True])
 def test_latex_has_every_primary_metric(eight_draws, declared):
-    names = ["job_wait_p999", "slowdown_mean", "job_completion_max", "makespan", "pending_p50", "job_wait_p95", "goodput"]
+    names = [
+        "job_wait_p999",
+        "slowdown_mean",
+        "job_completion_max",
+        "makespan",
+        "pending_p50",
+        "job_wait_p95",
+        "goodput",
+    ]
     comparison = ksched.compare(eight_draws.results, primary=names) if declared else eight_draws
     headers = " ".join(part.partition(r"\midrule")[0] for part in main_table(comparison).split(r"\toprule")[1:])
     assert len(comparison.primary) >= 7
@@ -136,6 +144,7 @@ def test_the_recorded_wait_is_beside_a_verdict_and_a_capacity_answer(tmp_path):
     jobs = queue(4).assign(run=100, start=80 * np.arange(4) + 45)  # simulated waits are 0, 20, 40 and 60 s
     text = "mean wait is 30.0 s simulated under fifo, and 45.0 s recorded"
     result = evaluate(POLICIES, jobs)
-    assert text in " ".join(repr(result).split()) and text in result.report(tmp_path, figures=False).read_text()
+    for shown in (repr(result), result.report(tmp_path, figures=False).read_text()):
+        assert text in " ".join(shown.split())
     found = ksched.capacity({"fifo": "Fifo"}, jobs, nodes=NODE, target="job_wait_mean<=1s", around=1, **QUIET)
     assert found.answers["fifo"].value == 2 and text in " ".join(str(found).split())

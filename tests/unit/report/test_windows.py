@@ -129,7 +129,9 @@ def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
     whole = "fifo has 48% lower" if "baseline" in keys else "hold has 92% higher"
     assert f"Over all jobs, with those of the warm-up or between windows, {whole} mean job wait" in text
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert row["verdict"] == "untested" and f"over all jobs: {'−47.9' if 'baseline' in keys else '+92.4'}%" in row["note"]
+    assert (
+        row["verdict"] == "untested" and f"over all jobs: {'−47.9' if 'baseline' in keys else '+92.4'}%" in row["note"]
+    )
 
 
 @pytest.mark.slow

@@ -71,7 +71,7 @@ def test_without_times_gpus_count_before_pods():
 
 
 def waits(**means: float) -> dict:
-    return {policy: {"pending_mean": [mean * (1 + i / 100) for i in range(5)]} for policy, mean in means.items()}
+    return {policy: {"pending_mean": [mean * (1 + i / 100) for i in range(6)]} for policy, mean in means.items()}
 
 
 def test_a_gain_from_less_work_is_incomparable_in_either_direction():

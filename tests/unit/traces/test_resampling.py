@@ -118,7 +118,7 @@ def folder(tmp_path_factory):
 
 def fragment(folder, **replicates):
     replay = {"estimates": "run-time", "expand": "pods"}
-    return {"path": str(folder / "trace"), "replay": replay, "replicates": {"draws": 6, **replicates} }
+    return {"path": str(folder / "trace"), "replay": replay, "replicates": {"draws": 6, **replicates}}
 
 
 def written(folder, name, trace=None, **keys):
@@ -205,7 +205,10 @@ def test_an_objective_averages_the_draws(folder, sweep):
 @pytest.mark.slow
 def test_a_search_trains_on_some_draws_and_is_judged_on_the_others_and_the_trace(folder, tmp_path):
     pytest.importorskip("optuna", reason="needs the extra tune")
-    policies = {"fifo": "Fifo", "sjf": {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"headOfLine": "${strict}"}}}}
+    policies = {
+        "fifo": "Fifo",
+        "sjf": {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"headOfLine": "${strict}"}}},
+    }
     search = {"arguments": {"strict": [False, True]}, "goal": "job_wait_mean", "trials": 2, "train": {"seed": [5, 6]}}
     path = written(folder, "tune.yaml", axes={"policy": policies, "seed": [1, 2]}, tune=search)
     tuned = ksched.tune(path, tmp_path / "out", jobs=1)
@@ -216,7 +219,9 @@ def test_a_search_trains_on_some_draws_and_is_judged_on_the_others_and_the_trace
 @pytest.mark.slow
 def test_a_capacity_answer_is_that_of_the_trace_itself(folder, sweep):
     wait = waits(sweep.results)["fifo"]
-    found = ksched.capacity({"fifo": "Fifo"}, fragment(folder, draws=3), target=f"job_wait_mean<={wait + 1:.0f}s", around=1, **QUIET)
+    found = ksched.capacity(
+        {"fifo": "Fifo"}, fragment(folder, draws=3), target=f"job_wait_mean<={wait + 1:.0f}s", around=1, **QUIET
+    )
     point = found.points["fifo"][2]
     assert found.answers["fifo"].value == 2 and len({one.values for one in point.replicates}) == 3
     assert point.overall.values == pytest.approx((wait,))
@@ -230,7 +235,9 @@ def test_a_history_keeps_its_services_and_its_nodes_in_every_draw(tmp_path):
         job, at = history.pod(f"job-{number}", 10 + 50 * number), 10 + 50 * number
         done = history.on("a", job, "Succeeded", at + 30)
         events += [*history.started(at, job), history.event(at + 30, "patch", done, "status")]
-    (tmp_path / "audit.log").write_text(history.text_of(sorted(events, key=lambda one: one["requestReceivedTimestamp"])))
+    (tmp_path / "audit.log").write_text(
+        history.text_of(sorted(events, key=lambda one: one["requestReceivedTimestamp"]))
+    )
     trace = load_trace("audit-log", data=tmp_path / "audit.log")
     result = ksched.evaluate({"it": {}}, trace, replicates={"draws": 3}, **QUIET)
     pods = result.table("pods")
