@@ -29,7 +29,7 @@ from ksched.sizing.targets import Point, Target, measure
 from ksched.traces import Trace
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
 from ksched.traces.edit.scaling import NodeCounts
-from ksched.traces.recorded_schedule import never_ran_replicas
+from ksched.traces.recorded_schedule import never_ran_replicas, recorded_schedule
 from ksched.traces.replicates import build_trace, suggest_replicates
 from ksched.traces.trace import column
 
@@ -189,6 +189,7 @@ class _Study:
         if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
             self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)
         self.scale = Scale.of_load() if vary == "load" else _node_scale(trace, kind)
+        self._has_recorded_waits = recorded_schedule(trace) is not None
         self.policies = experiment.axis_values["policy"]
         self.replays = max(len(plan.selected) // len(self.policies), self._trace.get("replicates", {}).get("draws", 1))
         self.points: dict[str, dict[int, Point]] = {policy: {} for policy in self.policies}
@@ -200,7 +201,7 @@ class _Study:
         value, edit = self.scale.value(level), self._trace.get("edit", {})
         if self.scale.quantity == "load":
             edit = {**edit, "load": edit.get("load", 1) * value}
-        else:
+        elif level != self.scale.start or not self._has_recorded_waits:  # any edit discards them
             counts = {kind: count for kind, count in edit.get("node_counts", {}).items() if kind != self._kind}
             edit = {**edit, "node_counts": {**counts, self._kind: str(level)}}
         keys = plain_keys(self._experiment) | {"trace": {**self._trace, "edit": edit}}

@@ -14,8 +14,6 @@ from ksched.benchmark.suite import Suite, load_suite
 from ksched.errors import InputError
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inline import Inputs
-from ksched.report import PairedDifference
-from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.work import Work
 
 SUITE = load_suite()

@@ -54,5 +54,5 @@ def invented(
         seeds=tuple(per_run["seed"].unique()), metrics=known,
         frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,
         per_run=per_run,
-        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done,
+        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done, _estimates=estimates,
     )  # fmt: skip

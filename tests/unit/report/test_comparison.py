@@ -142,7 +142,7 @@ def test_metrics_that_restate_each_other_share_their_p(six: Path) -> None:
 
 @pytest.mark.slow
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
-    pods, times = [("scheduled_pods", "")], [("job_wait_p99", ""), ("job_wait_mean", "")]
+    pods, times = [("scheduled_pods", "")], [("job_wait_mean", ""), ("job_wait_p99", "")]
     states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance")]
     assert list(found.primary) == [*pods, *times, *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]

@@ -78,7 +78,7 @@ def test_offered_load_is_that_of_the_measured_jobs() -> None:
 
 
 def test_the_headline_counts_windows(windows: Comparison) -> None:
-    assert summary.finding(windows) == Mentions(MINE, "better in 2 of 3 windows", "too few replicates")
+    assert summary.finding(windows) == Mentions(MINE, "too few replicates", "better in 2 of 3 windows")
     row = windows.row(MINE, "workload", "pending_mean")
     assert row["diff"] == pytest.approx(-8 / 3)
     assert row["method"] == "t" and row["lo"] < 0 < row["hi"]
@@ -90,7 +90,9 @@ def test_the_headline_counts_windows(windows: Comparison) -> None:
 def test_a_window_without_jobs_is_reported(tmp_path: Path) -> None:
     comparison = compared([(window(200, 300), window(200, 300)), (window(), window(wait=1))])
     assert not comparison.failed_metrics
-    assert "1 of 1 windows" in write_report(tmp_path, comparison=comparison, figures=False).read_text()
+    row = comparison.row(MINE, "workload", "pending_mean")
+    assert (row["n"], row["diff"]) == (1, -1) and "not defined in 1 of 2 pairs" in row["note"]
+    assert "one replicate, no CI" in write_report(tmp_path, comparison=comparison, figures=False).read_text()
 
 
 def test_the_area_under_the_queue_length_is_the_total_wait(windows: Comparison) -> None:

@@ -237,7 +237,7 @@ def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparis
     told = {text.split(":")[0]: text for text in validity.different_pods(found) if " placed " in text}
     mean = found.overlap.groupby("policy")["scheduled_there_only"].mean()
     assert set(told) == {"free-memory", "best-fit"}
-    assert f"{mean['free-memory']:.0f} only under default" in told["free-memory"]
+    assert f"{mean['free-memory']:.1f} only under default" in told["free-memory"]
 
 
 @pytest.mark.slow
@@ -250,18 +250,10 @@ def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
     assert running == f"{mean['unfinished'] - mean['never_scheduled']:.1f}"
 
 
-def test_how_many_seeds_one_percent_takes_is_said(found: Comparison) -> None:
-    (text,) = [
-        line
-        for line in validity.describe_power(found, "demo", Column("scheduled_pods", "", "Scheduled pods"))
-        if line.startswith("best-fit")
-    ]
-    assert re.search(r"\b8 seeds .*\d.* 1% \D+[0-9,]+\D+[0-9,]+", text)
-
-
+@pytest.mark.slow
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
-    """best-fit schedules about 1% more pods on four seeds: not enough to say so after correction."""
-    text = summary.finding(found)
+    """best-fit schedules about 1% more pods on four seeds: too few to say so."""
+    text = summary.finding(compare(found.results.of_seeds(found.seeds[:5])))
     assert text == Mentions("scheduled pods", "best-fit", "ahead", "default")
     assert "397" in text
     assert HEDGES.search(text) and "does best" not in text

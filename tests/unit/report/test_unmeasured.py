@@ -121,9 +121,9 @@ def test_the_wait_of_a_service_is_charged_once_it_takes_half_of_the_gain():
 
 def episode_return(case, metric, choose):
     env = ksched.gym.make(trace_of(case), action="job", reward=metric, policy="default")
-    (state, info), total, ends = env.reset(seed=1), 0.0, [False]
+    (_, info), total, ends = env.reset(seed=1), 0.0, [False]
     while not any(ends):
-        state, reward, *ends, info = env.step(choose(np.flatnonzero(info["action_mask"][:-1])))
+        _, reward, *ends, info = env.step(choose(np.flatnonzero(info["action_mask"][:-1])))
         total += reward
     return total
 

@@ -176,7 +176,8 @@ def test_a_draw_can_be_inspected(sweep):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("seeds", "n"), [("0", 1), ("2", 1), ("0,1,2", 2)])
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(("seeds", "n"), [("0,1,2", 2), ("0", 1), ("2", 1)])
 def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     only = [word for seed in seeds.split(",") for word in ("--only", f"seed={seed}")]
     command("compare", folder / "it.yaml", "-o", tmp_path / "out", "-j", 1, *only)

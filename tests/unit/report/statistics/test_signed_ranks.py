@@ -53,9 +53,8 @@ def test_ties_and_zeros_count_against_the_leader(seed):
 
     def p_value(shift):
         """Break all ties by a tiny shift in either direction, and take the less favourable test."""
-        ranked = []
-        for moved in (changes - shift + 1e-6, shift - changes + 1e-6):
-            ranked.append(stats.rankdata(abs(moved), "ordinal")[moved > 0].sum())
+        sides = (changes - shift + 1e-6, shift - changes + 1e-6)
+        ranked = [stats.rankdata(abs(moved), "ordinal")[moved > 0].sum() for moved in sides]
         return min(1.0, 2 * (sums <= min(ranked)).mean())
 
     found, kept = of_differences(changes), [shift for shift in np.arange(-4, 4, 0.25) if p_value(shift) >= 0.05]
