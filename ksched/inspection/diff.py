@@ -247,9 +247,8 @@ def _matching(results: Path, a: Mapping[str, Any], b: Mapping[str, Any]) -> tupl
         if any(first.axes.get(axis) != value for axis, value in wanted[0].items()):
             continue
         free = {axis: value for axis, value in first.axes.items() if axis not in wanted[0] and axis not in wanted[1]}
-        for second in cells:
-            if second.axes.items() >= (free | wanted[1]).items():
-                return first, second
+        if fitting := [second for second in cells if second.axes.items() >= (free | wanted[1]).items()]:
+            return first, min(fitting, key=lambda second: len(second.axes.items() - first.axes.items()))
     raise InputError(
         "no two finished runs match the selection and agree on all other axes",
         where=str(results),

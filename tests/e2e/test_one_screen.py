@@ -1,12 +1,16 @@
 """``ksched compare`` and ``ksched report`` print at most 30 lines, with every number whole."""
 
+import io
 import re
 
 import numpy as np
 import pandas as pd
 import pytest
 import yaml
+from rich.console import Console
 
+import ksched
+from ksched.report.page.screen import one_screen
 from ksched.traces import from_jobs, write_trace
 from tests.clusters.dumps import random_dump
 
@@ -33,7 +37,7 @@ def experiment(folder, policies, fragment, axes=None, **keys):
 
 
 def recorded_trace(folder):
-    return trace(folder)["path"]
+    return trace(folder, 24)["path"]
 
 
 def snapshot(folder):
@@ -76,12 +80,14 @@ def windows(folder):
 
 @pytest.mark.parametrize("case", [recorded_trace, snapshot, many_policies, many_workloads, many_warnings, windows])
 def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
-    source, outputs = case(tmp_path), []
-    for columns in (60, 80, 140):
-        monkeypatch.setenv("COLUMNS", str(columns))
-        done = cli("compare", source, "-o", "out", "-j", "1")
-        assert done.code == 0, done.err
-        outputs.append((columns, done.err + done.out))
+    monkeypatch.setenv("COLUMNS", "60")
+    done = cli("compare", case(tmp_path), "-o", "out", "-j", "1", *["--draws", "6"] * (case is recorded_trace))
+    assert done.code == 0, done.err
+    comparison, outputs = ksched.compare(ksched.open_results("out")), [(60, done.err + done.out)]
+    for columns in (80, 140):  # the lines around the summary do not depend on the width
+        console = Console(width=columns, file=io.StringIO())
+        console.print(one_screen(comparison, columns))
+        outputs.append((columns, done.err + console.file.getvalue() + "".join(done.out.rpartition("\nreport:")[1:])))
     for columns, text in outputs:
         lines = text.replace(str(tmp_path), ".").splitlines()
         assert sum(max(1, -(-len(line) // columns)) for line in lines) <= 30, text
