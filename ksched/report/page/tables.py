@@ -222,6 +222,12 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
         before = metric
         rows = _rows(comparison, workload, (metric, part), shown)
         found.append(MetricRows(f"{title}{unit}{tested}", definition.meaning, rows))
+    above = ""
+    for row in (row for one in found for row in one.rows):
+        note = row[-1] if len(row) == len(COLUMNS) else ""
+        if note and note == above:
+            row[-1] = "as above"
+        above = note
     return found
 
 
