@@ -73,7 +73,7 @@ def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metr
     names = ("scheduled_pods", "pending_p99", "pending_mean", "makespan", "failed_pods")
     values = {
         "default": ([9] * 8, around(10), around(7), around(5), [0] * 8),
-        "other": ([9] * 8, [8] * 6 + [13, 8], [2] * 8, [6, 5, 8, 5, 7, 8, 5, 7], [0] * 8),
+        "other": ([9] * 8, [8] * 6 + [13.7, 8], [2] * 8, [6, 5, 8, 5, 7, 8, 5, 7], [0] * 8),
     }
     comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
@@ -254,7 +254,7 @@ def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
     """best-fit schedules about 1% more pods on four seeds: too few to say so."""
     text = summary.finding(compare(found.results.of_seeds(found.seeds[:5])))
-    assert text == Mentions("scheduled pods", "best-fit", "ahead", "default")
+    assert text == Mentions("best-fit is ahead", "more scheduled pods than default", "too few replicates")
     assert "397" in text
     assert HEDGES.search(text) and "does best" not in text
 

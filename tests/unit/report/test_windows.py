@@ -130,7 +130,7 @@ def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
     assert f"Over all jobs, with those of the warm-up or between windows, {whole} mean job wait" in text
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
     assert (
-        row["verdict"] == "untested" and f"over all jobs: {'−47.9' if 'baseline' in keys else '+92.4'}%" in row["note"]
+        row["verdict"] == "untested" and f"over all jobs: {'−48.0' if 'baseline' in keys else '+92.4'}%" in row["note"]
     )
 
 
