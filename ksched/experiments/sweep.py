@@ -246,6 +246,8 @@ def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[P
     seeds = [seed for seed in known if seed in wanted or not wanted]
     done: list[str] = []
     count = FIRST if wanted else len(seeds)  # one replay gives all its windows at once
+    replicates = (spec.config.get("replicate") or {} for spec in plan.selected)
+    count += any(one.get("resampled") and not one["index"] for one in replicates)  # the trace itself is no draw
     while True:
         # A run that does not depend on the seed belongs to every batch.
         chosen = tuple(s for s in plan.selected if SEED not in s.axes or s.axes[SEED] in seeds[:count])
