@@ -203,10 +203,14 @@ def paired_differences(runs: list[Observed], comparison):
 
 
 def verdicts(runs: list[Observed], comparison):
-    """A policy that completed less work with every seed is not called better."""
+    """A policy that completed less work with every seed is not called better, nor are its gains comparable."""
     pairs = list(_pairs(runs))
     if pairs and all(_completed(rival) < _completed(baseline) for baseline, rival in pairs):
-        for row in comparison.frame[comparison.frame["verdict"] == "better"].itertuples():
+        rows = comparison.frame
+        gains = (rows["better"] == "lower") & (rows["diff"] < 0) & rows["comparable"]
+        # Under a horizon, a job that was cut off just before its end is no less work.
+        is_cut_off = any(one.cut_off for seeds in comparison.work.values() for one in seeds.values())
+        for row in rows[(rows["verdict"] == "better") | (gains & (not is_cut_off))].itertuples():
             yield f"the rival completed less work, but is better in {row.metric}"
 
 
