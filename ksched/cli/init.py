@@ -72,6 +72,8 @@ EXPERIMENT = """\
 name: my-experiment
 question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}
+# The metrics that get a verdict. Testing more of them needs more draws.
+primary: [job_wait_mean, job_wait_p99, job_completion_mean]
 # `ksched report` writes the figures as SVG and PDF files when you need them.
 figures: false
 
@@ -84,7 +86,7 @@ axes:
       score: {"my_policy.py:MyPolicy": 5, NodeResourcesFit: 1}
       plugins: [GpuShare]
 
-# For a recorded trace, such as the sample beside this file: {path: trace, replicates: {windows: 8}}
+# For a trace of your own, or the sample beside this file: {path: trace, replicates: {draws: 8}}
 trace:
   # A synthetic mix of services, batch, training and inference jobs.
   generate: {pods: 1000, nodes: 50}

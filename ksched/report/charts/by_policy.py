@@ -83,9 +83,10 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
     present = ordered(list(frame["policy"]), comparison.policies)
     frame = frame[["policy", "panel", "verdict", "diff", "lo", "hi", "interval"]]
     shown = [v for v in VERDICT_COLOURS if v in set(frame["verdict"])]
-    frame = frame.assign(result=[VERDICT_NAMES[verdict] for verdict in frame["verdict"]])
-    colour = mapped("result", {VERDICT_NAMES[v]: VERDICT_COLOURS[v] for v in shown}, "circle")
-    shape = mapped("result", {VERDICT_NAMES[v]: _SHAPES.get(v, "circle") for v in shown}, "circle")
+    names = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
+    frame = frame.assign(result=[names[verdict] for verdict in frame["verdict"]])
+    colour = mapped("result", {names[v]: VERDICT_COLOURS[v] for v in shown}, "circle")
+    shape = mapped("result", {names[v]: _SHAPES.get(v, "circle") for v in shown}, "circle")
     x = number("diff", axis={"tickCount": 4}, scale={"padding": 8})
     y, details = category("policy", present), tooltip("policy", "result", "interval", diff="difference")
     layers = [

@@ -21,6 +21,7 @@ from ksched.report.page.terms import display_name, name_of
 
 MOST_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
+_CAUSE_CAPTION = "The bars of each panel add up to the difference of the means. Blue: a gain; grey: a loss."
 _LEAST_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
 
@@ -85,12 +86,17 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
         }
     )
     unit = shown.suffix.strip()
-    x, details = number("part", unit, axis={"tickCount": 4}), tooltip("group", part=unit, jobs="% of the jobs")
+    # Row labels shift the panels against each other, so each needs an axis of its own, with the same range.
+    domain = [min(0.0, float(frame["part"].min())), max(0.0, float(frame["part"].max()))]
+    x = number("part", f"Part of the difference ({unit})", axis={"tickCount": 4}, scale={"domain": domain})
+    details = tooltip("group", part=unit, jobs="% of the jobs")
     colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
-    spec = chart(frame, [bars], 150, panels="panel", independent="y") | {"columns": 2}
+    height = max(110, 15 * int(frame["panel"].value_counts().max()))
+    spec = chart(frame, [bars], height, panels="panel", independent="xy") | {"columns": 2}
+    spec["spec"]["width"] = 380
     title = f"Parts of the difference in {name_of(metric, '', '')}: {policy} against {comparison.baseline}"
-    figure = Figure("causes", title, "The bars of each panel add up to the difference of the means.", spec)
+    figure = Figure("causes", title, _CAUSE_CAPTION, spec)
     columns = ["policy", *(name for name in data.columns if name != "policy")]
     sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
     return Section("Where the difference comes from", sentences, (), [figure], {"causes": data[columns]}, is_open=True)
@@ -143,7 +149,8 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
             cells.append(Cell(scales[name].value(value), "" if policy == comparison.baseline else share))
         rows.append((policy, cells))
     note = "; ".join(f"{column_name(comparison, one)}: {MEANINGS[one.metric]}" for one in columns)
-    table = Matrix("", [one.title for one in columns], rows, "policy", f"{capitalised(note)}.")
+    note = f"Closes: the share of the gap between {comparison.baseline} and the bound. {capitalised(note)}."
+    table = Matrix("", [one.title for one in columns], rows, "policy", note)
     data = pd.DataFrame(records, columns=["policy", "metric", "value", "bound", "gap_closed"])
     return Section("Lower bounds", tables=[table], data={"bounds": data})
 

@@ -42,7 +42,7 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare the distributions of JCT in timed replays."""
     if not len(done := _distribution(comparison, workload, _jcts)):
         return None
-    caption = "The curve ends below 100% if some jobs did not complete, as services never do."
+    caption = "The curve ends below 100% if some jobs, such as services, did not complete. Band: range over replicates."
     figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
     return Section("Distribution of JCT", figures=[figure], is_open=True)
 
@@ -50,7 +50,12 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
 def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str, Any]:
     """Draw the mean share of the jobs beyond each time, down to the last job."""
     frame = frame[["policy", "seconds"]].assign(share=100 - frame["share"]).query("share > 1e-9")
-    y = number("share", "Jobs that take longer (%)", scale={"type": "log"}, axis={"format": "~r", "tickCount": 5})
+    # Zero waits would stretch the flat start of the curves over most of the axis.
+    has_fallen = frame["share"] < 0.95 * frame.groupby("policy")["share"].transform("max")
+    if has_fallen.any():
+        frame = frame[frame["seconds"] >= frame.loc[has_fallen, "seconds"].min() / 10]
+    decades = [10.0**power for power in range(math.floor(math.log10(frame["share"].min())), 3)]
+    y = number("share", "Jobs that take longer (%)", scale={"type": "log"}, axis={"format": "~r", "values": decades})
     styles, details = policy_styles(comparison, frame), tooltip("policy", seconds=across, share="%")
     line = mark("line", {"strokeWidth": 1.6}, x=_time_axis(frame, across), y=y, tooltip=details, **styles)
     return chart(frame, [line], 230)
