@@ -24,7 +24,7 @@ cluster:
 faults: {checkpoints: [{every: 5m}]}
 
 trace:
-  replicates: {draws: 6}
+  replicates: {draws: 8}
   replay: {mode: timestamp}
   generate:
     pods: 300

@@ -5,6 +5,7 @@
 name: ideas
 question: What does each of six small ideas win over the default scheduler, and what does it cost?
 baseline: {policy: default}
+primary: [job_wait_mean]
 
 axes:
   # All keep the default filters, and GpuShare places GPU pods device by device.
@@ -16,7 +17,7 @@ axes:
     gang: {filter: ["gang.py:Gang", GpuShare]}
     look-ahead: {score: {"look_ahead.py:LookAhead": 1}, filter: [GpuShare]}
     real-usage: {score: {"real_usage.py:RealUsage": 1}, filter: [GpuShare]}
-  seed: [1, 2, 3]
+  seed: {range: [1, 6]}
 
 # A fifth of the shipped trace, on a fifth of its nodes.
 trace:

@@ -37,7 +37,7 @@ topology: *levels
 run_time: {span: {rack: 0.85, block: 0.65}}
 
 trace:
-  replicates: {draws: 6}
+  replicates: {draws: 8}
   replay: {mode: timestamp, expand: pods}
   generate:
     pods: 1200

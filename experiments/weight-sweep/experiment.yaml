@@ -15,7 +15,7 @@ axes:
   # 0 leaves FreeMemory out: least-allocated alone.
   weight: [0, 1, 2, 5, 20]
   # The seed breaks ties between equally good nodes.
-  seed: [1, 2, 3]
+  seed: {range: [1, 8]}
 
 policy:
   score: {FreeMemory: "${weight}", NodeResourcesFit: 1}
