@@ -95,7 +95,7 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
         mark("point", {"filled": True, "size": 90, "opacity": 1}, x=x, y=y, color=colour, shape=shape, tooltip=details),
     ]
     spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
-    caption = "Typical change with its unadjusted 95% CI; without one, that of the mean. Markers show the verdict."
+    caption = "Typical change with its unadjusted 95% CI; without one, that of the mean."
     return [Figure("differences", title, caption, spec)]
 
 

@@ -21,7 +21,7 @@ from ksched.report.page.terms import display_name, name_of
 
 MOST_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
-_CAUSE_CAPTION = "The bars of each panel add up to the difference of the means. Blue: a gain; grey: a loss."
+_CAUSE_CAPTION = "Each panel sums to the difference of means. Gains are blue."
 _LEAST_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
 
@@ -149,7 +149,7 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
             cells.append(Cell(scales[name].value(value), "" if policy == comparison.baseline else share))
         rows.append((policy, cells))
     note = "; ".join(f"{column_name(comparison, one)}: {MEANINGS[one.metric]}" for one in columns)
-    note = f"Closes: the share of the gap between {comparison.baseline} and the bound. {capitalised(note)}."
+    note = f"Closes: share of the baseline's gap. {capitalised(note)}."
     table = Matrix("", [one.title for one in columns], rows, "policy", note)
     data = pd.DataFrame(records, columns=["policy", "metric", "value", "bound", "gap_closed"])
     return Section("Lower bounds", tables=[table], data={"bounds": data})

@@ -26,12 +26,12 @@ def times_section(comparison: Comparison, workload: str) -> Section:
     drawn = []
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
-        caption = "The curve ends below 100% if some pods never started. Band: range over replicates."
+        caption = "Pods that never started keep it below 100%. Band: range over replicates."
         spec = _curves(comparison, waits, "Wait (s)", "Pods (%)", lowest)
         drawn.append(Figure("pending", "CDF of wait per pod", caption, spec))
     for name, title, times in (("wait_tail", "job wait", _job_waits), ("completion_tail", "JCT", _completed)):
         if len(tail := _distribution(comparison, workload, times)):
-            caption = "The share of jobs that take longer, on a logarithmic scale."
+            caption = "Logarithmic scales."
             drawn.append(
                 Figure(name, f"Tail of {title}", caption, _tail(comparison, tail, f"{capitalised(title)} (s)"))
             )
@@ -42,7 +42,7 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare the distributions of JCT in timed replays."""
     if not len(done := _distribution(comparison, workload, _jcts)):
         return None
-    caption = "The curve ends below 100% if some jobs, such as services, did not complete. Band: range over replicates."
+    caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
     figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
     return Section("Distribution of JCT", figures=[figure], is_open=True)
 
