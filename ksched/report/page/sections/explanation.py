@@ -93,8 +93,8 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     height = max(110, 15 * int(frame["panel"].value_counts().max()))
-    spec = chart(frame, [bars], height, panels="panel", independent="xy") | {"columns": 2}
-    spec["spec"]["width"] = 380
+    spec = chart(frame, [bars], height, panels="panel", independent="xy")
+    spec |= {"columns": 2, "spec": spec["spec"] | {"width": 380}}
     title = f"Parts of the difference in {name_of(metric, '', '')}: {policy} against {comparison.baseline}"
     figure = Figure("causes", title, _CAUSE_CAPTION, spec)
     columns = ["policy", *(name for name in data.columns if name != "policy")]
