@@ -26,9 +26,9 @@ def test_runs_and_axes_come_in_the_order_of_the_experiment(timed: Path) -> None:
     assert results.axes == {
         "policy": ("default", "free-memory", "best-fit", "default-again"),
         "trace": ("demo",),
-        "seed": ("42", "43", "44", "45", "46"),
+        "seed": tuple(map(str, range(42, 51))),
     }
-    assert (len(results.finished), len(results.failed), results.planned, results.stale) == (19, 1, 20, 0)
+    assert (len(results.finished), len(results.failed), results.planned, results.stale) == (35, 1, 36, 0)
     assert results.failed[0].error == "the plugin BestFit returned NaN for node n-3"
     assert results.runs["status"].value_counts().to_dict() == {"finished": 19, "failed": 1}
     assert results.question.startswith("Does more weight")
