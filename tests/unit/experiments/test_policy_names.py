@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -73,6 +74,7 @@ def test_contradictions_and_typos_are_errors(keys, message):
         effective(keys)
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no /dev/fd")
 def test_a_configuration_may_come_through_a_pipe():
     reading, writing = os.pipe()
     os.write(writing, b"podMaxBackoffSeconds: 77")
