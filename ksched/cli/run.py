@@ -100,7 +100,7 @@ def run(
 
 
 def compare(
-    experiment: ExperimentFile,
+    experiment: Annotated[Path, typer.Argument(help="An experiment file or its folder, a trace, or a cluster dump.")],
     output: Output = None,
     only: Only = None,
     data: DataFolder = None,

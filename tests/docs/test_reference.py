@@ -220,7 +220,7 @@ def test_every_rule_for_plugins_has_an_entry_with_what_it_says(generated: dict[s
 def test_every_page_is_in_the_navigation() -> None:
     nav = nav_pages(yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"])
     docs = ROOT / "docs"
-    written = {str(path.relative_to(docs)) for kind in ("md", "ipynb") for path in docs.rglob(f"*.{kind}")}
+    written = {path.relative_to(docs).as_posix() for kind in ("md", "ipynb") for path in docs.rglob(f"*.{kind}")}
     assert set(nav) == written
     assert len(nav) == len(set(nav))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -37,7 +38,7 @@ def trace(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def folder(tmp_path: Path, trace: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    (tmp_path / "trace").symlink_to(trace)
+    shutil.copytree(trace, tmp_path / "trace")
     (tmp_path / "experiment.yaml").write_text(GOOD)
     monkeypatch.chdir(tmp_path)
     return tmp_path
@@ -162,8 +163,6 @@ def test_a_bad_file_is_one_message_and_leaves_nothing(case: str, folder: Path, k
 
 
 def test_a_truncated_trace_is_one_message(folder: Path, trace: Path, ksched: Ksched) -> None:
-    (folder / "trace").unlink()
-    (folder / "trace").mkdir()
     for file in trace.iterdir():
         data = file.read_bytes()
         (folder / "trace" / file.name).write_bytes(data[: len(data) // 2] if file.name == "pods.parquet" else data)

@@ -109,6 +109,7 @@ def test_without_kubectl_the_message_says_what_to_do(cli: Cli, monkeypatch: pyte
 
 
 @pytest.mark.usefixtures("kubectl")
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no interpreter lines")
 def test_a_kubectl_that_cannot_be_run_is_named_and_not_the_file(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "bin" / "kubectl").write_text("#!/no/such/interpreter\n")
     assert cli("snapshot").complains("kubectl get nodes", "No such file or directory")

@@ -125,7 +125,7 @@ def test_nothing_that_ksched_ships_uses_an_old_name():
     patterns = ("ksched/**/*.py", "plugins/**/*.py", "experiments/*/*.*", "docs/**/*.*", "README.md", "pyproject.toml")
     paths = [path for pattern in patterns for path in ROOT.glob(pattern)]
     found = {
-        f"{path.relative_to(ROOT)}: {name}"
+        f"{path.relative_to(ROOT).as_posix()}: {name}"
         for path in paths
         if path.suffix in (".py", ".md", ".yaml", ".ipynb", ".toml") and path.stem != "public-api"
         for name in (OLD_MODULES | OLD_NAMES).intersection(mentioned(path.read_text("utf-8")))

@@ -14,7 +14,7 @@ from ksched.report.data.results import RunTables
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
 """The metrics that are split, with their columns in the table of jobs."""
-COLUMNS = ["metric", "by", "group", "job_share", "part_s", "difference_s"]
+COLUMNS = ["metric", "by", "group", "job_share", "part_s", "difference_s", "largest_job_s"]
 _MINUTE, _HOUR, _DAY = 60, 3600, 86_400
 _RUN_TIMES = {
     _MINUTE: "up to a minute",
@@ -35,7 +35,8 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
 
     Returns:
         A row per metric, grouping (``by``) and group. ``part_s`` sums to the difference over the groups of one
-        grouping, and ``job_share`` to 1. ``difference_s`` is the mean difference of the group's own jobs.
+        grouping, and ``job_share`` to 1. ``difference_s`` is the mean difference of the group's own jobs, and
+        ``largest_job_s`` the part of its one job that has the largest in the direction of the group's.
     """
     found: dict[str, list[pd.DataFrame]] = {metric: [] for metric in SPLIT}
     for own, baseline in pairs:
@@ -51,7 +52,10 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         if replicates:
             jobs = pd.concat(replicates, ignore_index=True)
             for by, groups in _groupings(jobs).items():
-                sums = jobs[["job_share", "part_s"]].groupby(groups, observed=True).sum() / len(replicates)
+                grouped = jobs[["job_share", "part_s"]].groupby(groups, observed=True)
+                sums = grouped.sum()
+                sums["largest_job_s"] = grouped["part_s"].max().where(sums["part_s"] > 0, grouped["part_s"].min())
+                sums /= len(replicates)
                 sums = sums.assign(metric=metric, by=by, group=list(map(str, sums.index)))
                 parts.append(sums.assign(difference_s=sums["part_s"] / sums["job_share"])[COLUMNS])
     return pd.concat(parts, ignore_index=True) if parts else pd.DataFrame(columns=COLUMNS)

@@ -387,6 +387,7 @@ report:
       job_share: [number, "Their share of the jobs that have the time under both policies.", 0 to 1]
       part_s: [number, "Their part of the difference from the baseline.", s]
       difference_s: [number, "The mean difference of these jobs alone.", s]
+      largest_job_s: [number, "The largest part that one of them has, in the direction of part_s.", s]
 
   bounds:
     row: "One row per policy and metric that has a lower bound."

@@ -301,9 +301,14 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     wording += f".{_evidence(comparison, row)}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
     if jct is not None and jct is not row:
-        wording += f" Mean JCT: {change(jct) if jct['diff'] else 'equal'}{_whole_note(comparison, jct)}."
+        amount = f"{'typically ' * has_typical(jct)}{change(jct)}" if jct["diff"] else "equal"
+        wording += f" Mean JCT: {amount}{_whole_note(comparison, jct)}."
     wording += f"{_trade_off(comparison, workload, ahead.best)}{others}"
-    rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p != baseline}
+    # The lead over a policy that equals the baseline is the one that has been stated.
+    same = [
+        p for p in ahead.open if (one := cell(comparison, p, workload, column)) is None or one["verdict"] == "equal"
+    ]
+    rivals = {p: f"{p} ({mean_text(comparison, p, workload, column)})" for p in ahead.open if p not in same}
     return wording + _unproven(ahead, "The lead", rivals)
 
 

@@ -87,7 +87,9 @@ class TraceEdits(Options):
         (), description="the same for jobs: `{share: 10%, node_selector: disk=ssd}`"
     )
     draw: int | None = Field(
-        None, ge=1, description="replace the jobs by this draw from them, as `replicates: {draws: N}` does"
+        None,
+        ge=1,
+        description="replace the jobs by this draw from them, as `replicates: {draws: N}` does (only in files)",
     )
     resample: Unit = Field("days", description="what a draw resamples: blocks of whole days, or users")
 

@@ -164,7 +164,7 @@ class Kueue:
         return stopped
 
     def _follow_owners(self, plan: JobPlan, jobs: JobTable) -> list[int]:
-        """Release the quota that owners no longer need. One that needs more is stopped and waits anew, as in Kueue."""
+        """Release the quota that owners no longer need. One that needs more is stopped and waits again, as in Kueue."""
         resized, self._submissions.resized = self._submissions.resized, {}
         rows: list[int] = []
         for uid, size in resized.items():
@@ -199,7 +199,7 @@ class Kueue:
                 del self._open[job.key]
 
     def _submit(self, jobs: JobTable, row: int) -> None:
-        """Let the pods of a row wait for quota if they have a quorum. Those of a preempted workload wait anew."""
+        """Let the pods of a row wait for quota if they have a quorum. Those of a preempted workload wait again."""
         pods = jobs.members(row)
         has_quorum = len(pods) >= jobs.min_size[row]
         for pod in pods:
@@ -316,7 +316,7 @@ class Kueue:
                 self._leave(job, uid)
 
     def _follow_nodes(self, plan: JobPlan, jobs: JobTable, rows: list[int]) -> list[int]:
-        """Update the topology assignments, and return the rows of workloads that lost theirs and wait anew."""
+        """Update the topology assignments, and return the rows of workloads that lost theirs and wait again."""
         if self._topology is None:
             return []
         for uid in (uid for row in rows for uid in self._of_row.get(jobs.id.item(row), ())):

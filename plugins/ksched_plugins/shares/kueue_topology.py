@@ -105,7 +105,7 @@ class TopologyAssignments:
         self._present = self._offered = self._free
         """``_free`` outside of dry runs, and when the pending workloads were last known not to fit."""
         self._nodes: list[Node] = []
-        self._nodes_changed = self._may_explain_anew = False
+        self._nodes_changed = self._may_explain_again = False
         self._labelled: dict[_Labels, BoolArray] = {}
         self._occupied: dict[Workload, Sequence[Seat]] = {}
         self._obstacles: dict[Hashable, str | None] = {}
@@ -133,7 +133,7 @@ class TopologyAssignments:
         """Count the free capacity, and return the workloads that have not started and no longer have nodes."""
         self._plan, self._jobs = plan, jobs
         if (nodes := NodeView(self._capacity.table).objects) != self._nodes:
-            self._nodes, self._nodes_changed, self._may_explain_anew = nodes, True, True
+            self._nodes, self._nodes_changed, self._may_explain_again = nodes, True, True
             self._labelled.clear()
             self._lasting.clear()
         self._obstacles.clear()
@@ -190,12 +190,12 @@ class TopologyAssignments:
     def apply(self) -> list[int]:
         """Pass the reserved nodes on to the plan, and return the rows whose reason for waiting may have changed."""
         jobs, index, affected = self._jobs, self._capacity.table.index, list[int]()
-        for job in self._by_name.values() if self._may_explain_anew else self._pending:
+        for job in self._by_name.values() if self._may_explain_again else self._pending:
             if not job.is_admitted and topology_flavors(job.workload):
                 affected += job.rows(jobs)
         for row in affected:
             self._plan.assign_nodes(row, ())
-        self._may_explain_anew, self._pending = False, {}
+        self._may_explain_again, self._pending = False, {}
         self._seatless.clear()
         for job in self._unbound:
             nodes: dict[int, list[int]] = defaultdict(list)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 
 import pyarrow as pa
 import pytest
@@ -47,6 +48,7 @@ def test_a_run_with_a_truncated_file_is_computed_again(tmp_path):
     assert store.state("aa") == "done"
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="runs are not locked on Windows")
 def test_a_claim_keeps_others_out_and_ends_with_its_holder(tmp_path):
     store = open_store(tmp_path / "r")
     with store.claim("aa"), pytest.raises(Claimed), ResultStore(store.root).claim("aa"):
@@ -55,6 +57,7 @@ def test_a_claim_keeps_others_out_and_ends_with_its_holder(tmp_path):
         pass
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="runs are not locked on Windows")
 def test_a_claim_clears_what_a_dead_process_left(tmp_path):
     store = open_store(tmp_path / "r")
     (store.partial / "aa.host.123").mkdir()

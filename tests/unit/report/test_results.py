@@ -30,7 +30,7 @@ def test_runs_and_axes_come_in_the_order_of_the_experiment(timed: Path) -> None:
     }
     assert (len(results.finished), len(results.failed), results.planned, results.stale) == (35, 1, 36, 0)
     assert results.failed[0].error == "the plugin BestFit returned NaN for node n-3"
-    assert results.runs["status"].value_counts().to_dict() == {"finished": 19, "failed": 1}
+    assert results.runs["status"].value_counts().to_dict() == {"finished": 35, "failed": 1}
     assert results.question.startswith("Does more weight")
 
 

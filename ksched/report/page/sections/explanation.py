@@ -53,6 +53,8 @@ def cause(comparison: Comparison, workload: str) -> str:
     if most["job_share"] > 1 - 1e-9:
         return f"The {subject} is spread evenly over the jobs."
     text = f"{capitalised(most['group'])}, {_percent(most['job_share'])} of all, make {_percent(most['share'])} of the"
+    if most["largest_job_s"] / total > 0.5 and not math.isclose(most["largest_job_s"], most["part_s"]):
+        subject += f"; one of them alone makes {_percent(most['largest_job_s'] / total)}"
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
     if least["share"] > -_LEAST_LOSS:
