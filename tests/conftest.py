@@ -19,6 +19,9 @@ CONDA_PACKAGES = {
     "kube-controller-manager": "kubernetes-server",
 }
 
+# These need forkserver, signals and resource limits.
+collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] if sys.platform == "win32" else []
+
 
 def pytest_configure():
     # As in ksched's command line. By default, the collector would keep scanning all imported modules and tests.

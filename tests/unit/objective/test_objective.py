@@ -3,6 +3,7 @@
 import math
 import os
 import pickle
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -89,6 +90,7 @@ def test_a_faulty_candidate_gets_the_worst_value_and_the_next_goes_on(objective,
 
 
 @pytest.mark.skipif(not os.path.exists("/proc/self/statm"), reason="the memory limit needs Linux")
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces the limit")
 def test_memory_is_limited(objective):
     assert "memory limit of 512 MiB" in objective(source("np.ones(10**8)")).error
 

@@ -1,11 +1,15 @@
 """The kubeconfig of a served cluster."""
 
 import stat
+import sys
 from pathlib import Path
+
+import pytest
 
 from ksched.serve.credentials import write_kubeconfig
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no file modes")
 def test_only_the_owner_may_read_a_kubeconfig(tmp_path: Path) -> None:
     path = tmp_path / "kubeconfig"
     for token in ("first", "second"):

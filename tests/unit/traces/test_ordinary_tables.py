@@ -57,7 +57,7 @@ def jobs(**columns):
 
 @pytest.mark.parametrize(("text", "expected"), ALIGNED.values(), ids=ALIGNED)
 def test_aligned_text(tmp_path, text, expected):
-    (tmp_path / "jobs.txt").write_text(text)
+    (tmp_path / "jobs.txt").write_text(text, encoding="utf-8")
     rows = rows_of(tmp_path / "jobs.txt", usual_names(JOB_COLUMNS), called="jobs")
     columns = [[rows.names[key], *cells.to_pylist()] for key, cells in rows.columns.items()]
     assert ";".join(map("|".join, zip(*columns, strict=True))) == expected

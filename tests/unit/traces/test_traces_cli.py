@@ -151,7 +151,7 @@ def test_looking_at_traces_loads_neither_scipy_nor_altair() -> None:
 
 def test_a_folder_that_is_not_there_is_taken_for_the_trace_beside_it(run: Run) -> None:
     write_trace(trace([{"count": 9}]), Path("mine/recorded"))
-    assert "did you mean mine/recorded?" in str(run("info", "mine/recroded").exception)
+    assert f"did you mean {Path('mine/recorded')}?" in str(run("info", "mine/recroded").exception)
 
 
 def test_a_csv_file_leads_to_the_import(run: Run) -> None:
