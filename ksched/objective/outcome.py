@@ -15,8 +15,8 @@ class Outcome:
     """The result of one candidate.
 
     Attributes:
-        value: The metric as ``Evaluation.summary`` gives it, averaged over workloads. After an error it is the worst
-            value: infinity if lower is better, otherwise minus infinity.
+        value: The metric as ``Evaluation.summary`` gives it, averaged over workloads, with a charge for any gain at the
+            cost of unmeasured jobs. After an error it is infinity if lower is better, otherwise minus infinity.
         error: Why the candidate has the worst value, or None.
         metrics: The objective's metrics by name; empty after an error.
         values: The metric on each replicate, by seed, or by "workload/seed" if there are several workloads.

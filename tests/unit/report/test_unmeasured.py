@@ -109,8 +109,9 @@ def test_the_objective_takes_the_gain_back(name):
 
 @pytest.mark.parametrize("name", HONEST)
 def test_the_objective_keeps_an_honest_gain(name):
+    """Five jobs of 30 s pass 6, 4, 3, 2 and 1 jobs of the warm-up, which is charged to the 24 measured ones."""
     baseline, measured, value = objective_values(*HONEST[name])
-    assert value == pytest.approx(measured) and value < baseline
+    assert value - measured == pytest.approx(30 * 16 / 24 if name == "warm-up" else 0) and value < baseline
 
 
 def test_the_wait_of_a_service_is_charged_once_it_takes_half_of_the_gain():
