@@ -207,13 +207,14 @@ def test_a_directory_without_runs_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path) -> None:
+def test_a_policy_that_is_not_repeatable_is_found_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.asked", 0, raising=False)
     careless = MOODY.replace("self.asked = 0", "pass").replace(
-        "self.asked += 1", "type(self).asked += 1\n        self.asked = type(self).asked"
+        "self.asked += 1", "sys.asked += 1\n        self.asked = sys.asked"
     )
-    (tmp_path / "careless.py").write_text(careless.replace('name = "Moody"', 'name = "Moody"\n    asked = 0'))
+    (tmp_path / "careless.py").write_text(f"import sys\n{careless}")
     results = record(tmp_path, axes={"policy": {"careless": {"score": {"careless.py:Moody": 1}}}, "seed": [1]})
-    # The count lives in the class, so a second run in this process begins where the first one ended.
+    # The count lives in a library, so a second run in this process begins where the first one ended.
     with pytest.raises(InputError, match=r"decision \d+ .*recorded"):
         open_run(results).step()
         open_run(results).output()
