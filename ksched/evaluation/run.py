@@ -23,8 +23,6 @@ from ksched.report.metrics.registry import Function, Metric, all_metrics, find_m
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")
-_USUAL_TESTS = 5
-"""The default primary metrics, less the two counts of pods that usually tie."""
 _FEW_PODS = 200
 
 
@@ -103,7 +101,7 @@ def evaluate(
 
 def why_no_verdict(plan: Plan) -> str:
     """Say why the replicates of a comparison are too few for a verdict; "" if they are enough, or there is one."""
-    from ksched.report.page.validity import NEEDS_DRAWS, unreachable
+    from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, unreachable
 
     replicates = [spec.config.get("replicate") or {} for spec in plan.selected]
     seeds = plan.experiment.axis_values[SEED]
@@ -113,7 +111,7 @@ def why_no_verdict(plan: Plan) -> str:
     if all("windows" in one for one in replicates):
         return NEEDS_DRAWS
     count = len(seeds) - any("resampled" in one for one in replicates)
-    tests = len(plan.experiment.document.data.get("primary", ())) or _USUAL_TESTS
+    tests = len(plan.experiment.document.data.get("primary", ())) or USUAL_TESTS
     return unreachable(count, tests, replicates[0].get("kind", "seed"))
 
 

@@ -72,7 +72,8 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
     if not len(rows):
         return []
     frame = rows[["policy", facet, "unit", "verdict"]].copy()
-    frame[["diff", "lo", "hi", "is_relative"]] = [shown_change(row) for row in rows.to_dict("records")]
+    changes = [shown_change(row) for row in rows.to_dict("records")]
+    frame = frame.join(pd.DataFrame(changes, frame.index, ["diff", "lo", "hi", "is_relative"]))
     frame["unit"] = frame["unit"].replace("%", "pp").mask(frame["is_relative"].astype(bool), "%")
     frame["interval"] = [
         "none" if math.isnan(lo) else f"[{lo:+.4g}, {hi:+.4g}]" for lo, hi in zip(frame["lo"], frame["hi"], strict=True)

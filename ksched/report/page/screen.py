@@ -67,9 +67,11 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         opening, table = [Text(" ".join(sentences), "bold"), *causes], _table(header, blocks[:shown_blocks], width)
         return Group(*opening, "", *table, *[""] * bool(lines), *lines, *(Text(text, style="dim") for text in dim))
 
-    # `compare` has printed such a warning before the runs too.
-    repeated = (text for text in warnings if re.match(r"Windows give no verdict|\d+ \w+ cannot give a verdict", text))
-    most_lines = MOST_LINES - sum(math.ceil(len(f"warning: {text}") / width) for text in repeated)
+    # `compare` has printed this warning before the runs.
+    tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
+    few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name)
+    earlier = validity.NEEDS_DRAWS if comparison.continuous else few
+    most_lines = MOST_LINES - math.ceil(len(f"warning: {earlier}") / width) * bool(earlier)
     console = Console(width=width, file=io.StringIO())
 
     def fits(*counts: int) -> bool:

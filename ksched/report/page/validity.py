@@ -19,6 +19,8 @@ from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.signed_ranks import fewest_replicates
 
 NEEDS_DRAWS = "windows give no verdict; for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
+USUAL_TESTS = 5
+"""The default primary metrics, less the two counts of pods that usually tie."""
 _WARNING = "warning: "
 _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 
