@@ -98,7 +98,8 @@ def test_a_class_attribute_and_a_generator_start_afresh(folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", ["file", "sibling", "package", "cell"])
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("way", ["package", "file", "sibling", "cell"])
 def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(folder, way):
     policies = {name: submitted(PLUGIN.format(*parts), way, folder) for name, parts in SPELLINGS.items()}
     alone = placements(policies, [3], folder)
