@@ -15,6 +15,7 @@ from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.listers import Listers
 from ksched.framework.protocols import is_shipped
 from ksched.objects import Namespace, Node, Quantity, Taint
+from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE
 from ksched.objects.resources import PODS
 from ksched.sizing.cluster import Replica, SizedCluster
@@ -57,9 +58,7 @@ class Packing:
             for pod in cluster.daemon_pods[node.name]:
                 table.add_pod(pod, node.name)
         for namespace in (obj for obj in cluster.objects if isinstance(obj, Namespace)):
-            table.namespaces.put(
-                namespace.name, {**namespace.metadata.labels, "kubernetes.io/metadata.name": namespace.name}
-            )
+            table.namespaces.put(namespace.name, {**namespace.metadata.labels, NAMESPACE_NAME_LABEL: namespace.name})
         # A replay checks a user's node_local as it goes. Here such plugins simply run uncached.
         classes = {one.plugin.name: one.plugin.cls for point in profile.points.values() for one in point}
         own = {name for name, cls in classes.items() if not is_shipped(cls)}
@@ -123,7 +122,10 @@ class Packing:
         for _, placed in held:
             table.remove_pod(placed.pod.uid)
         for node in nodes:
-            table.remove_node(node.name) if are_deleted else table.update_node(_unreachable(node))
+            if are_deleted:
+                table.remove_node(node.name)
+            else:
+                table.update_node(_unreachable(node))
         pending = self._place(displaced)
         for pod in (replica.pod for replica in displaced):
             if (other := table.node_of(pod.uid)) is not None:
