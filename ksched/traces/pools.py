@@ -182,7 +182,7 @@ def _size_classes(keys: Sequence[Hashable], sizes: Sequence[int]) -> list[int]:
 
 
 def _names(pools: Sequence[Sequence[Row]]) -> list[str]:
-    """Name pools by their label, or else by their nodes. Those with one name are told apart by size or by number."""
+    """Name pools by their label, or else by their nodes. Equal names are disambiguated by size or by number."""
     labels = [dict(rows[0]["labels"] or ()) for rows in pools]
     stems = [os.path.commonprefix([row["name"] for row in rows]).rstrip("0123456789-.") for rows in pools]  # noqa: RUF071
     names = [

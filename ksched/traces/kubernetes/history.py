@@ -4,7 +4,7 @@
   its beginning.
 - It ends when its containers finished, or else with the last step of its deletion, since it holds its node until the
   kubelet has stopped it. A pod that is deleted while pending never ran.
-- Pods are told apart by their uids, because a StatefulSet reuses names.
+- Pods are identified by their uids, because a StatefulSet reuses names.
 """
 
 from __future__ import annotations
