@@ -38,7 +38,7 @@ ALSO_TESTED_IN = {
     "ksched/result_directory": ["tests/unit/experiments/test_store.py", "tests/unit/report/test_results.py"],
     "ksched/runs/direct": [
         "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables",
-        "tests/combinations/test_unlisted.py",
+        "tests/combinations/test_idle_queue.py",
     ],
     "ksched/sizing": ["tests/clusters"],
     "ksched/traces/kubernetes": ["tests/clusters"],

@@ -8,7 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from ksched.cluster.scheduler.scheduler import Considered
+from ksched.cluster.scheduler.attempt import Considered
+from ksched.cluster.scheduler.dispatch import Stepper
 from ksched.errors import InputError
 from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking
@@ -31,8 +32,7 @@ class _NodeRun(PausedRun):
     def __init__(self, simulation: Simulation, slots: int, *, by_rank: bool) -> None:
         super().__init__(simulation)
         self._scheduler, self._slots, self._by_rank = simulation.scheduler, slots, by_rank
-        self._scheduler.stepwise = True
-        self._scheduler.bypass = lambda pod: False
+        self._stepper = Stepper(self._scheduler)
         self._go_on()
 
     def waiting(self) -> int:
@@ -40,16 +40,16 @@ class _NodeRun(PausedRun):
         return sum(queue.lengths()) + (0 if jobs is None else jobs.held_back_pods()) + (self.mask is not None)
 
     def _go_on(self) -> None:
-        scheduler, self.mask = self._scheduler, None
-        while scheduler.held is not None or self._next_event():
-            if scheduler.held is not None:
+        scheduler, stepper, self.mask = self._scheduler, self._stepper, None
+        while stepper.held is not None or self._next_event():
+            if stepper.held is not None:
                 # The record of a decision has its best candidates, however many the agent is shown.
                 wanted = max(self._slots if self._by_rank else scheduler.cache.table.n, scheduler.config.candidates)
-                considered = scheduler.consider(wanted)
+                considered = stepper.consider(wanted)
                 if considered is not None and considered.decision.outcome is Outcome.SCHEDULED:
                     self._ask(considered)
                     return
-                scheduler.decide(considered)
+                stepper.decide(considered)
 
     def _ask(self, considered: Considered) -> None:
         table, top, slots = self._scheduler.cache.table, considered.decision.top, self._slots
@@ -75,9 +75,9 @@ class _NodeRun(PausedRun):
             place, top, kept = self._ranked.index(action), self._top, self._scheduler.config.candidates
             decision.node, decision.score = top.nodes[place], top.totals[place]
             decision.top = top.select([place, *range(place), *range(place + 1, len(top))][:kept])
-            self._scheduler.decide(self._considered)
+            self._stepper.decide(self._considered)
         else:
-            self._scheduler.decline(self._considered, _NOT_CHOSEN)
+            self._stepper.decide(self._considered, _NOT_CHOSEN)
         self._go_on()
 
     def observe(self) -> tuple[State, dict[str, Any]]:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.cluster.scheduler.dispatch import Stepper
 from ksched.common.encoding import printable
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
@@ -81,7 +82,7 @@ class RunSession:
                 f"this run has {len(self._scheduler.peers) + 1} schedulers, but a session supports only one",
                 hint="`ksched life` shows a pod's timeline in such a run",
             )
-        self._scheduler.stepwise = True
+        self._stepper = Stepper(self._scheduler)
         self._retries = self._simulation.retry_in_bulk()
         self._skip_failures_before(0)
         self._scheduler.on_decision.append(self._decided)
@@ -107,13 +108,13 @@ class RunSession:
     @property
     def pod(self) -> str | None:
         """The pod about to be decided ("namespace/name"), None when the run is over."""
-        held = self._scheduler.held
+        held = self._stepper.held
         return None if held is None else held.pod.key
 
     @property
     def attempt(self) -> int | None:
         """The number of this scheduling attempt for the pod, from 1."""
-        held = self._scheduler.held
+        held = self._stepper.held
         return None if held is None else held.attempts
 
     @property
@@ -128,7 +129,7 @@ class RunSession:
         """Pods that wait, the one about to be decided first; see :func:`ksched.inspection.frames.pending`."""
         from ksched.inspection import frames
 
-        return frames.pending(self._scheduler.held, self._scheduler.queue)
+        return frames.pending(self._stepper.held, self._scheduler.queue)
 
     # -- going on -------------------------------------------------------------------------------------------
 
@@ -140,7 +141,7 @@ class RunSession:
         """
         self._held()
         position = self.position
-        self._scheduler.decide()
+        self._stepper.decide()
         made = self.decision if self.position > position else None
         self._to_next_decision()  # which may pass a job policy's preemptions
         assert self.decision is not None
@@ -234,7 +235,7 @@ class RunSession:
 
     def _to_next_decision(self) -> None:
         simulation = self._simulation
-        while self._scheduler.held is None and not self._over:
+        while self._stepper.held is None and not self._over:
             self._over = not simulation.step()
         self.position = simulation.recorder.decisions.attempts
         if self._check_schedule is not None:
@@ -250,7 +251,7 @@ class RunSession:
         self.position += 1
 
     def _held(self) -> QueuedPod:
-        held = self._scheduler.held
+        held = self._stepper.held
         if held is None:
             raise InputError(f"the run is over after {self.position} decisions", hint="run_to(...) goes back")
         return held

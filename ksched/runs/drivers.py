@@ -238,8 +238,6 @@ class Timestamp(Driver):
         self.kernel.call_later(self._step_ns, self._sample, priority=OBSERVE)
 
     def finish(self) -> None:
-        if self._rows is not None:
-            self._rows.reveal()
         super().finish()
         self._ledger.finish(self._dependencies.held())
 

@@ -66,9 +66,6 @@ class RowClient(Protocol):
         ``proceeds`` promises that the event under way ends with :attr:`proceed`.
         """
 
-    def reveal(self) -> None:
-        """Let the node table and the table ``pods`` list every pod as it is now."""
-
 
 class PodObservers:
     """Callbacks that receive a pod and the time (us) when a change is committed, in order of registration."""

@@ -459,22 +459,9 @@ class NodeTable:
         elif not pods:
             del self._pods[node_name]
 
-    def allocate(self, row: int, info: SpecInfo) -> tuple[int, ...]:
-        """Count the requests of a pod on a node without listing the pod, and return its devices.
-
-        The pod must hold nothing else, such as ports, and must be added in earnest before anything reads single pods.
-        """
-        devices = () if info.gpu is None else self.devices.fullest_fitting(row, info.gpu)
-        self._hold_resources(row, info, devices, 1)
-        self._usage.touch(row)
-        return devices
-
-    def release(self, row: int, info: SpecInfo, devices: tuple[int, ...]) -> None:
-        """Undo :meth:`allocate`."""
-        self._hold_resources(row, info, devices, -1)
-        self._usage.touch(row)
-
-    def _hold_resources(self, row: int, info: SpecInfo, devices: tuple[int, ...], sign: int) -> None:
+    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
+        pod, devices = placed
+        info = pod.info
         _, step, amounts = self._held_by.get(info) or self._contribution(info)
         held = self._held_rows
         if sign > 0:
@@ -488,11 +475,6 @@ class NodeTable:
         self.priorities[info.priority] += sign
         if devices:
             self.devices.hold(row, info.gpu, devices, sign)
-
-    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
-        pod, devices = placed
-        info = pod.info
-        self._hold_resources(row, info, devices, sign)
         if info.host_ports:
             self.ports.hold(row, info.host_ports, sign)
         if info.sidecar_ports and self._sidecar_ports:

@@ -111,15 +111,13 @@ class Arrival:
     workload_id: int = -1
     after: tuple[int, ...] = ()
     groups: tuple[KubeObject, ...] = ()
-    is_whole: bool = field(default=False, compare=False, repr=False)
-    """Whether it is known to have all pods of its workload."""
     tie_breaks: Sequence[int] = field(default=(), compare=False, repr=False)
     """The draws that break ties in the first attempts of its pods, if they were computed in advance."""
 
     def with_objects(self, objects: tuple[Any, ...]) -> Arrival:
         """Return a copy with other objects."""
         rest = self.run_ns, self.delete_ns, self.workload, self.censored, self.workload_id, self.after, self.groups
-        return Arrival(self.time_ns, objects, *rest, self.is_whole, self.tie_breaks)
+        return Arrival(self.time_ns, objects, *rest, self.tie_breaks)
 
     @property
     def indexes(self) -> Sequence[int]:
@@ -520,17 +518,14 @@ class _Submissions:
         arrivals, after = [], self.dependencies.after
         numbers = self.work.workload_id[self._workload[chunk]].tolist()
         columns = (self._start, self._stop, self._time, self._lasts, self._completes, self._censored)
-        whole = (self.work.siblings[self._workload[chunk]] == self._stop[chunk] - self._start[chunk]).tolist()
-        groups = zip(contents, numbers, whole, *(values[chunk].tolist() for values in columns), strict=True)
-        for (name, pods, is_service, origin), number, is_whole, start, stop, time, lasts, completes, censored in groups:
+        groups = zip(contents, numbers, *(values[chunk].tolist() for values in columns), strict=True)
+        for (name, pods, is_service, origin), number, start, stop, time, lasts, completes, censored in groups:
             size = stop - start
             run = _ENDLESS * size if not completes else (lasts,) if size == 1 else tuple(self._run[start:stop].tolist())
             delete = None if completes or lasts < 0 else time + lasts
             is_row = rows and origin is None and (pods.is_bare or not is_service)
             objects = (pods,) if is_row else _as_objects(name, pods, size, is_service, origin)
-            arrivals.append(
-                Arrival(time, objects, run, delete, name, censored, number, after.get(number, ()), (), is_whole)
-            )
+            arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
         return arrivals
 
     def _templates(self, chunk: slice, *, bare: bool) -> _Contents:

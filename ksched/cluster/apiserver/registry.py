@@ -109,16 +109,8 @@ class Names:
 
     def uid(self) -> str:
         """Return the next uid: in the form of a UUID, unique within the run."""
-        return self.uid_at(self.reserve_uids(1))
-
-    def reserve_uids(self, count: int) -> int:
-        """Take the next uids without building them, and return the number of the first."""
-        self._uids_made += count
-        return self._uids_made - count + 1
-
-    def uid_at(self, number: int) -> str:
-        """Return the uid with a number."""
-        return f"{self._uid_head}{number:012x}"
+        self._uids_made += 1
+        return f"{self._uid_head}{self._uids_made:012x}"
 
     def generate(self, base: str) -> str:
         """Append five random characters to ``base``, which is truncated if the name would be too long."""

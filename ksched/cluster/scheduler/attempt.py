@@ -4,9 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from ksched.framework import Cycle, Decision, Framework, QueuedPod
 from ksched.tables import PodView
+
+
+class Considered(NamedTuple):
+    """A decision not yet applied. Its ``node`` may still be changed to another feasible one."""
+
+    framework: Framework
+    cycle: Cycle
+    decision: Decision
 
 
 @dataclass(slots=True, eq=False)

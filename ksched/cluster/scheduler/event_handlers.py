@@ -282,7 +282,7 @@ class EventHandlers:
             return
         if self._jobs is None or not self._jobs.add(*pods):
             self._progress.version += 1
-            if not self._scheduler.bypass(pods):
+            if not self._scheduler.dispatcher.bypass(pods):
                 for pod in pods:
                     self._queue.add(pod, self._kernel.now)
                 self._scheduler.wake()
@@ -304,17 +304,6 @@ class EventHandlers:
             self._queue.delete(pod.uid)
             new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
-
-    def gang_revealed(self, running: Sequence[PodView], succeeded: Sequence[PodView]) -> None:
-        """Learn of a gang that was placed without the scheduler's knowledge, and whose pods the cache has."""
-        self._gangs.put(*running)
-        if succeeded:
-            self._gangs.succeeded(*succeeded)
-
-    @property
-    def follows_pods(self) -> bool:
-        """Whether a job policy or a plugin has to hear of every pod."""
-        return self._jobs is not None or bool(self._accounting_alone)
 
     def rows_succeeded(self, pods: Sequence[PodView]) -> None:
         """Do :meth:`pod_gone` for pods that have succeeded."""
@@ -355,7 +344,7 @@ class EventHandlers:
     def _responsible(self, pod: Pod) -> bool:
         if pod.spec.scheduler_name not in self._scheduler.frameworks or pod.metadata.deletion_timestamp is not None:
             return False
-        return not self._scheduler.is_passive and (self._instances == 1 or self._is_of_this_instance(pod))
+        return self._scheduler.dispatcher.takes_pods and (self._instances == 1 or self._is_of_this_instance(pod))
 
     def _is_of_this_instance(self, pod: Pod) -> bool:
         """Shard the pods so that those which start together have the same scheduler."""

@@ -434,7 +434,7 @@ class JobLevel:
         scheduler.progress.version += 1
         for pod in pods:
             job.queued[pod.uid] = None
-        for pod in () if may_bypass and scheduler.bypass(pods) else pods:
+        for pod in () if may_bypass and scheduler.dispatcher.bypass(pods) else pods:
             scheduler.queue.add(pod, self._kernel.now)
             if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
                 queued.attempts = attempts.pop(pod.uid)

@@ -6,18 +6,19 @@ concurrently (upstream: pkg/scheduler/scheduler.go, schedule_one.go).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from ksched.cluster.clock import Clock
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.api_port import PortOrClient, as_port
-from ksched.cluster.scheduler.attempt import Attempt
+from ksched.cluster.scheduler.attempt import Attempt, Considered
 from ksched.cluster.scheduler.binding import BindingCycles
 from ksched.cluster.scheduler.bulk_retries import BulkRetries, FailureSink
+from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.event_handlers import EventHandlers, pod_handlers, watch_ended_pods
 from ksched.cluster.scheduler.event_recorder import EventRecorder
 from ksched.cluster.scheduler.evictions import Evictions
@@ -98,14 +99,6 @@ class SchedulerModel(Options):
         return {key: value for key, value in dump(self).items() if value or key != "rate_limit"}
 
 
-class Considered(NamedTuple):
-    """A decision not yet applied. Its ``node`` may still be changed to another feasible one."""
-
-    framework: Framework
-    cycle: Cycle
-    decision: Decision
-
-
 class Scheduler:
     """One scheduler process: a framework per profile over one cache, one queue.
 
@@ -114,9 +107,6 @@ class Scheduler:
 
     ``client`` is a ClusterPort or an api-server client. ``clock`` parses the timestamps in objects.
     ``new_framework`` creates the framework of each profile.
-
-    With ``stepwise`` it pauses before every decision: the pod is ``held``, and time must not advance until
-    :meth:`decide` is called. Results are unchanged, because a decision is the last action of its event.
     """
 
     def __init__(
@@ -182,12 +172,7 @@ class Scheduler:
         self.progress = RetryTracker()
         self.stalls = StallDetector(kernel, lambda: len(self.pods.store))
         self.retries: BulkRetries | None = None
-        self.bypass: Callable[[Sequence[PodView]], bool] = lambda pods: False
-        """Is offered pods before their first attempts. It returns True if it will place or queue them now."""
-        self.is_passive = False
-        """Whether it only keeps its cache current, and leaves pending pods to an external scheduler."""
-        self.stepwise = False
-        self.held: QueuedPod | None = None
+        self.dispatcher = Dispatcher()
         self.cycle_began = 0
         """When the current pod was popped (ns); set only if decisions have a latency."""
         self._kernel = kernel
@@ -319,13 +304,13 @@ class Scheduler:
 
     def _begin_cycle(self) -> None:
         self._next_cycle()
-        self._run_due_cycles()
+        self.run_due_cycles()
 
     def _end_cycle(self, queued: QueuedPod) -> None:
         self._schedule_one(queued)
-        self._run_due_cycles()
+        self.run_due_cycles()
 
-    def _run_due_cycles(self) -> None:
+    def run_due_cycles(self) -> None:
         """Run further cycles inline while no other event is due before them."""
         while self.queue.has_active and not self._busy and not self._is_paused and self._kernel.comes_next(SCHEDULE):
             self._busy = True
@@ -352,38 +337,27 @@ class Scheduler:
         if not self.still_wanted(queued.pod):
             self.queue.done(queued.pod.uid)
             self._busy = False
-        elif self.stepwise:
-            self.held = queued
-        else:
+        elif not self.dispatcher.hold(queued):
             self._decide(queued)
 
-    def consider(self, top: int) -> Considered | None:
-        """Evaluate the ``held`` pod, keeping the ``top`` scored nodes, without applying the decision.
-
-        Returns None for a pod that is scheduled with its group.
-        """
-        if self.held is None:
-            raise RuntimeError("no pod is held")
-        if self._groups is not None and self._groups.belongs(self.held):
+    def consider(self, queued: QueuedPod, top: int) -> Considered | None:
+        """Evaluate a popped pod, keeping the ``top`` scored nodes; None if it is scheduled with its group."""
+        if self._groups is not None and self._groups.belongs(queued):
             return None
-        framework, cycle = self.cycle_of(self.held)
+        framework, cycle = self.cycle_of(queued)
         cycle.others = self._others
-        return Considered(framework, cycle, framework.schedule(self.held.pod, cycle, top=top))
+        return Considered(framework, cycle, framework.schedule(queued.pod, cycle, top=top))
 
-    def decide(self, considered: Considered | None = None) -> None:
-        """Schedule the ``held`` pod, or apply the ``considered`` decision."""
-        self._decide(self._released(), considered)
-        self._run_due_cycles()
-
-    def decline(self, considered: Considered, status: Status) -> None:
-        """Requeue the ``held`` pod as if ``status.plugin`` had rejected it in Reserve."""
+    def conclude(self, queued: QueuedPod, considered: Considered | None, rejection: Status | None) -> None:
+        """Run the cycle of a popped pod, or the rest of a ``considered`` one that Reserve may have rejected."""
+        if considered is None or rejection is None:
+            self._decide(queued, considered)
+            return
         framework, cycle, decision = considered
-        decision.outcome, decision.node, decision.score = Outcome.UNSCHEDULABLE, None, None
-        self._rejected(Attempt(framework, cycle, self._released(), decision, "", self.bindings.post), status)
+        self._rejected(Attempt(framework, cycle, queued, decision, decision.node or "", self.bindings.post), rejection)
         for observe in self.on_decision:
             observe(decision)
         self._busy = False
-        self._run_due_cycles()
 
     def first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
         """Create the cycle for the first attempt of a pod that has not been queued."""
@@ -393,24 +367,11 @@ class Scheduler:
 
     def fail_first(self, considered: Considered, status: Status | None) -> None:
         """Conclude such an attempt, in which the pod found no node or Reserve returned ``status``."""
-        framework, cycle, decision = considered
         if self._next_begin is not None:
             self._next_begin.cancel()  # pods were enqueued during this attempt, and their turn comes when it is over
-        queued, self._busy = self.queue.begin_first(decision.pod, self._kernel.now), True
-        if status is None:
-            self._decide(queued, considered)
-        else:
-            self._rejected(Attempt(framework, cycle, queued, decision, decision.node or "", self.bindings.post), status)
-            for observe in self.on_decision:
-                observe(decision)
-            self._busy = False
+        self._busy = True
+        self.conclude(self.queue.begin_first(considered.decision.pod, self._kernel.now), considered, status)
         self.wake()
-
-    def _released(self) -> QueuedPod:
-        queued, self.held = self.held, None
-        if queued is None:
-            raise RuntimeError("no pod is held")
-        return queued
 
     def _pre_enqueue(self, pod: PodView) -> Status | None:
         """Gate a pod while its preemption is running or a PreEnqueue plugin rejects it."""

@@ -61,7 +61,7 @@ class GangsFeature(Feature[None]):
         if not self._count or any(framework.permits for framework in self._scheduler.frameworks.values()):
             return ()
         gangs = "1 workload is a gang" if self._count == 1 else f"{self._count:,} workloads are gangs"
-        if self._scheduler.is_passive:
+        if not self._scheduler.dispatcher.takes_pods:
             return (
                 f"{gangs} (gang_min). Modelled policies keep gangs whole unless they disable Coscheduling; an external "
                 "scheduler does so only if it reads ksched's gang annotations",

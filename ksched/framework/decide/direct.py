@@ -16,14 +16,12 @@ from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.jobs.capacity import count_fitting
 from ksched.framework.protocols import is_shipped
-from ksched.tables import IMAGES, NODE, NodeView, PodView, SpecInfo
+from ksched.tables import IMAGES, NODE, NodeView, PodView
 from ksched.tables.arrays import IntArray
 from ksched.tables.changes import Rows
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
-
-_MAX_EXAMPLES = 256
 
 
 class DirectChoice:
@@ -36,7 +34,6 @@ class DirectChoice:
         self._framework, self._cache, self._check = framework, cache, check
         self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
-        self._by_spec: dict[SpecInfo, SignatureEntry] = {}
         self._may_skip_scores = check is None and all(is_shipped(plugin) for plugin, _ in cache.plugins.scores)
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
@@ -91,40 +88,6 @@ class DirectChoice:
             return int(tied[0])
         return self._break_tie(tied, pod.first_tie_break or new_cycle(self._framework, pod).tie_break())
 
-    def row_for_any(self, example: PodView, draw: int, now: int) -> int | None:
-        """Return :meth:`row` for any pod with the spec of an ``example`` and this ``draw`` for ties.
-
-        None also stands for a choice that depends on more than the spec.
-        """
-        entry, tied = self._by_spec.get(example.info), None
-        if entry is not None and (self._check is None or self._check.lets_pass()):
-            tied = self._cache.best_rows(entry, needs_scores=False)
-        if tied is None and (entry := self._prepare(example, now)) is not None:
-            tied = self._cache.best_rows(entry, needs_scores=False)
-        return self._break_tie(tied, draw) if tied is not None and len(tied) else None
-
-    def forget_examples(self) -> None:
-        """Drop what :meth:`row_for_any` has kept, which holds only while no other pods are scheduled."""
-        self._by_spec.clear()
-
-    def _prepare(self, example: PodView, now: int) -> SignatureEntry | None:
-        """Return the entry that decides for all pods of a spec. Scheduling an example builds and checks its totals."""
-        framework, cache = self._framework, self._cache
-        if len(self._by_spec) >= _MAX_EXAMPLES or cache.labels_read.version:
-            self._by_spec.clear()
-        framework.evaluation(example, framework.new_cycle(example, now=now))  # finds the plugins that are not cached
-        calls = cache.entry(example).uncached
-        assert calls is not None
-        if cache.labels_read.version or not calls.filters_are_cached or calls.calls_scores or calls.selective:
-            return None
-        for _ in range(2):  # totals are built when a signature is seen again
-            if self.entry(example) is None or self._check is not None:
-                framework.schedule(example, framework.new_cycle(example, now=now))
-        entry = None if cache.labels_read.version else self.entry(example)
-        if entry is not None:
-            self._by_spec[example.info] = entry
-        return entry
-
     def _break_tie(self, tied: Rows, draw: int) -> int:
         if self._by_name:
             return int(tied[self._table.name_ranks()[tied].argmin()])
@@ -146,12 +109,9 @@ class DirectChoice:
         best: IntArray = rows[totals == totals.item(totals.argmax())]
         return best
 
-    def all_fit(self, pods: list[PodView], now: int | None = None) -> bool:
-        """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose.
-
-        With the time ``now``, they are examples as in :meth:`row_for_any`.
-        """
-        entry = self.entry(pods[0]) if now is None else self._by_spec.get(pods[0].info) or self._prepare(pods[0], now)
+    def all_fit(self, pods: list[PodView]) -> bool:
+        """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose."""
+        entry = self.entry(pods[0])
         plugin = None if entry is None else entry.resource_filter(alone=True)
         if entry is None or plugin is None or entry.totals is None or entry.uncached is None:
             return False

@@ -8,7 +8,7 @@ Only syncs that the scheduler can notice are kernel events. The others are made 
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
@@ -130,9 +130,6 @@ class Jobs:
     """Creates the pods of Jobs, replaces interrupted ones after a back-off, and deletes Jobs that are complete."""
 
     def __init__(self, cluster: Cluster, store: PodStore) -> None:
-        self.create_rows: Callable[[TraceJob, Sequence[int]], bool] = lambda job, indexes: False
-        """Creates pods as rows, and returns whether it could."""
-        self.purge_rows: Callable[[Iterable[int], int], object] = lambda numbers, t_us: None
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
@@ -178,7 +175,7 @@ class Jobs:
         return list(job.pods)
 
     def _create_pods(self, job: TraceJob, indexes: Sequence[int]) -> None:
-        for index in () if self.create_rows(job, indexes) else indexes:
+        for index in () if self._store.row_owner.create(job, indexes) else indexes:
             labels, annotations = job.labels, job.annotations
             if len(job.run_ns) > 1:
                 mark = {COMPLETION_INDEX: intern(str(index))}
@@ -275,7 +272,7 @@ class Jobs:
                 self._request(job, now, self._batch_period, after_syncs=False)
             else:
                 del self._jobs[job.name]
-                self.purge_rows(job.succeeded_rows, now // 1000)
+                self._store.row_owner.purge(job.succeeded_rows, now // 1000)
                 if job.succeeded:
                     self._store.purge(job.succeeded, now // 1000)
 

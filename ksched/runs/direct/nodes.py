@@ -25,7 +25,6 @@ class Nodes:
     """The kubelets of all nodes. ``admits``: they check each pod, as they must unless the scheduler's filters do."""
 
     def __init__(self, cluster: Cluster, store: PodStore, *, admits: bool) -> None:
-        self.start_rows: Callable[[list[PodRow]], object] = lambda rows: None
         self._kernel = cluster.kernel
         self._processes = cluster.processes
         self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)
@@ -51,7 +50,7 @@ class Nodes:
     def _sync(self, node: str) -> None:
         for stored in self._changed.pop(node):
             if isinstance(stored, PodRow):
-                self.start_rows([stored])
+                self._store.row_owner.start([stored])
             elif stored.pod.metadata.deletion_timestamp is None:
                 if stored not in self._running:
                     self._start(stored, node)

@@ -8,20 +8,22 @@ enters the queue, and with it all that follow.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import groupby, takewhile
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from ksched.cluster.priorities import BIND, SCHEDULE
-from ksched.cluster.scheduler.scheduler import Considered, Scheduler
+from ksched.cluster.scheduler.attempt import Considered
+from ksched.cluster.scheduler.dispatch import Dispatcher
+from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.protocols import is_shipped, serves_only_gangs
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
-from ksched.runs.direct.pod_row import PodRow, Submission
-from ksched.runs.direct.unlisted import Batch, Unlisted
+from ksched.runs.direct.pod_row import PodRow
+from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
@@ -42,24 +44,13 @@ class _Route(NamedTuple):
     takes_gangs: bool
     is_direct: bool
     """Whether ``choice`` may replace a scheduling cycle."""
-    takes_unlisted: bool
 
 
-class Placement:
+class Placement(Dispatcher):
     """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
-    def __init__(
-        self,
-        kernel: Kernel,
-        scheduler: Scheduler,
-        recorder: Recorder,
-        unlisted: Unlisted,
-        start: Callable[[list[PodRow]], object],
-        reveal: Callable[[], object],
-    ) -> None:
-        self._kernel, self._scheduler, self._recorder, self._start = kernel, scheduler, recorder, start
-        self._unlisted, self._reveal = unlisted, reveal
-        self._may_be_unlisted = False
+    def __init__(self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, rows: RowOwner) -> None:
+        self._kernel, self._scheduler, self._recorder, self._rows = kernel, scheduler, recorder, rows
         self._table, self._events = scheduler.cache.table, scheduler.events
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
@@ -72,36 +63,10 @@ class Placement:
         self._sort_key = first.queue_sort_key
         order = first.plugins[first.profile.points["queueSort"][0].plugin.name]
         if signs_retries(order) and not first.order_changes:  # its keys follow from the spec and the time
-            scheduler.bypass = self._receive
+            scheduler.dispatcher = self
             first.pods.before_listing = self.enqueue
-            self._may_be_unlisted = not scheduler.events.follows_pods
 
-    def unlisted_choice(self, submission: Submission, count: int) -> DirectChoice | None:
-        """Return what chooses nodes for the next ``count`` pods of a submission, if they can be unlisted."""
-        if not self._may_be_unlisted or self._new or not self._unlisted.is_possible():
-            return None
-        example, arrival = submission.admitted.example, submission.arrival
-        route = self._routes.get(example.info) or self._route(example)
-        if route is None or not route.takes_unlisted or GPU_INDEX_ANNOTATION in submission.annotations:
-            return None
-        if submission.gang is None:
-            return route.choice
-        is_whole = arrival.is_whole and count == len(arrival.run_ns) >= submission.gang.quorum
-        return route.choice if is_whole and route.takes_gangs else None
-
-    def receive_unlisted(self, batch: Batch) -> None:
-        """Place such pods at this instant."""
-        self._unlisted.new.append(batch)
-        if not (self._is_due or self.is_called_next):
-            self._place_later()
-
-    def forget_examples(self) -> None:
-        """Note that pods are listed again."""
-        for choice in self._choices.values():
-            if choice is not None:
-                choice.forget_examples()
-
-    def _receive(self, pods: Sequence[Any]) -> bool:
+    def bypass(self, pods: Sequence[Any]) -> bool:
         for pod in pods:
             if not (pod.is_current and (self._routes.get(pod.info) or self._route(pod))):
                 self.enqueue()
@@ -118,16 +83,11 @@ class Placement:
     def proceed(self) -> None:
         """Place the new pods now, or after the other events of this instant."""
         self.is_called_next = False
-        if self._is_due:
-            return
-        if self._unlisted.new and self._kernel.comes_next(BIND):  # the queue is empty
-            if not self._unlisted.place():
+        if self._new and not self._is_due:
+            if self._is_undisturbed():
+                self._place_all()
+            else:
                 self._place_later()
-                self._reveal()
-        elif self._new and self._is_undisturbed():
-            self._place_all()
-        elif self._new or self._unlisted.new:
-            self._place_later()
 
     def enqueue(self) -> None:
         """Put the new pods into the scheduling queue."""
@@ -150,11 +110,8 @@ class Placement:
         return self._scheduler.is_idle and self._kernel.comes_next(BIND)
 
     def _place_or_enqueue(self) -> None:
-        is_undisturbed = self._is_undisturbed()
-        if self._unlisted.new and not (is_undisturbed and self._unlisted.place()):
-            self._reveal()
         self._is_due = False
-        if is_undisturbed:
+        if self._is_undisturbed():
             self._place_all()
         else:
             self.enqueue()
@@ -193,7 +150,7 @@ class Placement:
             ranks = {node: rank for rank, node in enumerate(dict.fromkeys(map(_NODE, rows)))}
             if 1 < len(ranks) < len(rows):  # each kubelet starts all of its pods in turn
                 rows.sort(key=lambda row: ranks[row.node_name])
-        self._start(rows)
+        self._rows.start(rows)
 
     def _size_of_next_gang(self) -> int:
         """Count the pods of the gang at the head of the new pods; 0 if it does not qualify."""
@@ -270,10 +227,9 @@ def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodVi
         return None
     if acting("preEnqueue") or acting("preBind"):
         return None
-    reserves, info = bool(acting("reserve")), pod.info
+    reserves = bool(acting("reserve"))
     of_gangs = filter(serves_only_gangs, framework.plugins.values())
     takes_gangs = not reserves and all(is_shipped(each) and hasattr(each, "passes_whole_gangs") for each in of_gangs)
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
     is_direct = not framework.explains and all(getattr(each, "node_local", False) for each in acting("reserve"))
-    holds_more = info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity
-    return _Route(framework, choice, reserves, takes_gangs, is_direct, is_direct and not (reserves or holds_more))
+    return _Route(framework, choice, reserves, takes_gangs, is_direct)

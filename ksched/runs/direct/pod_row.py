@@ -23,20 +23,19 @@ _NAMESPACE = f"{DEFAULT_NAMESPACE}/"
 class Admitted(NamedTuple):
     """What admission makes of all pods of one spec: a ``pod`` whose metadata is still to be filled in, and its spec.
 
-    ``submitted`` is the spec as it was before. The ``example`` is such a pod without labels or annotations.
+    ``submitted`` is the spec as it was before.
     """
 
     pod: Pod
     info: SpecInfo
     submitted: SpecInfo
-    example: PodView
 
 
 class Submission:
     """The pods of one arrival, for as long as they are rows.
 
-    The first ``created`` of ``arrival.run_ns`` have had a pod. ``rows`` has those that have not ended, by position,
-    unless they are unlisted. ``first_replica`` is the row of the first position in the ledger.
+    The first ``created`` of ``arrival.run_ns`` have had a pod. ``rows`` has those that have not ended, by position.
+    ``first_replica`` is the row of the first position in the ledger.
     ``job`` is their controller, or None for bare pods, and ``name`` is their job's name in the results. They share
     ``labels`` and ``annotations``, except for the completion index if they are ``indexed``. ``build`` makes the object
     of a row.

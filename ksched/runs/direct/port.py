@@ -42,7 +42,7 @@ class DirectPort(ApiServerPort):
         self._api = _NoApi()
 
     def watch_pods(self, handlers: Handlers) -> Subscription:
-        self._store.unfinished = PodWatch(self._kernel, handlers, self._store.rows)
+        self._store.unfinished = PodWatch(self._kernel, handlers, self._store)
         return self._store.unfinished
 
     def watch_succeeded_pods(self, handlers: Handlers) -> Subscription:

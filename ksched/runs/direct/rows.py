@@ -1,7 +1,7 @@
 """The life of a pod that nothing interrupts: it is created, bound, runs and succeeds without ever being an object.
 
-Anything else, such as an eviction or a nomination, first turns the pods of its job into objects (:meth:`Rows.store`).
-From then on they are in :mod:`.store`, and the ledger follows them as it does in the full model.
+Anything else, such as an eviction or a nomination, first turns the pods of its job into objects
+(:meth:`Rows.store_pod`). From then on they are in :mod:`.store`, and the ledger follows them as in the full model.
 """
 
 from __future__ import annotations
@@ -25,12 +25,11 @@ from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
 from ksched.runs.direct.placement import Placement
 from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
-from ksched.runs.direct.store import PodStore, StoredPod
-from ksched.runs.direct.unlisted import Batch, Unlisted
+from ksched.runs.direct.store import PodStore, RowOwner, StoredPod
 from ksched.runs.jobs.ledger import Gang, JobLedger
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import SECOND
-from ksched.tables import PodView, compile_spec
+from ksched.tables import compile_spec
 from ksched.traces.replay import Arrival, PodRows
 from ksched.traces.trace import Trace, per_trace
 
@@ -50,7 +49,7 @@ def _admitted_specs(trace: Trace, options: str) -> tuple[IdentityCache[PodSpec, 
     return IdentityCache(), IdentityCache()
 
 
-class Rows:
+class Rows(RowOwner):
     """The pods of a timed replay that are rows."""
 
     def __init__(
@@ -69,18 +68,11 @@ class Rows:
         self._by_uid: dict[str, PodRow] = {}
         self._gangs: dict[Gang, list[Submission]] = {}
         self._admitted = _admitted_specs(cluster.setup.trace(), cluster.config.model_dump_json())
-        self._unlisted = Unlisted(cluster.kernel, cluster.scheduler, ledger, recorder, store.unlisted, self._ended)
-        self._placement = Placement(
-            cluster.kernel, cluster.scheduler, recorder, self._unlisted, self._start, self.reveal
-        )
+        self._placement = Placement(cluster.kernel, cluster.scheduler, recorder, self)
         self.proceed: Callable[[], None] = self._placement.proceed
         self._seed = cluster.seed
         self._overhead = ledger.progress.start_overhead
-        store.store_row, nodes.start_rows, jobs.create_rows = self.store, self._start, self._create_for_job
-        jobs.purge_rows = self._log.purged_rows
-        store.before_adding = self._enqueue
-        store.unfinished.on_rows_bound = self._events.rows_bound
-        ledger.follow_pod, ledger.follow_all = self._store_by_uid, self._store_all
+        store.row_owner = ledger.counted_pods = self
 
     # -- arrival --------------------------------------------------------------------------------------------
 
@@ -106,7 +98,6 @@ class Rows:
             or POD_GROUP_LABEL in template.metadata.labels
             or self._store.unfinished.is_behind
         ):
-            self.reveal()
             if gang in self._gangs:
                 self._store_together(self._gangs.pop(gang))
             return False
@@ -131,68 +122,48 @@ class Rows:
             with suppress(ApiError):  # the store reports it
                 pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
                 if self._admission.ignores_metadata(spec):
-                    example = PodView(pod.replaced(metadata=pod.metadata.replaced(labels={}, annotations={})))
-                    admitted = Admitted(guarded_pod(pod), example.info, compile_spec(spec), example)
+                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
         return self._admitted[template.is_bare].put(spec, admitted or False)
 
-    def _create_for_job(self, job: TraceJob, indexes: Sequence[int]) -> bool:
-        """Create pods of a Job as rows, or return False if the Job's pods are objects."""
+    def create(self, job: TraceJob, indexes: Sequence[int]) -> bool:
         if job.submission is not None and self._store.unfinished.is_behind:
             self._store_submission(job.submission)  # or the scheduler would see these pods before earlier ones
         if job.submission is None:
             return False
         self._create(job.submission, map(self._store.unique_name, map(job.prefix, indexes)), indexes)
         if indexes[0] >= MAX_PODS_PER_SYNC and job.submission.gang is not None:
-            self._enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
+            self.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
-    def _create(self, submission: Submission, new_names: Iterable[str], indexes: Sequence[int]) -> None:
-        store, choice = self._store, self._placement.unlisted_choice(submission, len(indexes))
-        if choice is None:
-            self.reveal()
-        names = []
-        for name in new_names:
-            if name in store.rows or name in store.by_name or name in store.unlisted:
+    def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
+        """Create rows of one submission, and offer them to the scheduler."""
+        by_name, by_uid, objects, new_uid = self._store.rows, self._by_uid, self._store.by_name, self._names.uid
+        now, position, number, rows = self._kernel.now, submission.created, self._log.count, []
+        for name, index in zip(names, indexes, strict=True):
+            if name in by_name or name in objects:
                 raise NeedsFullModel(f"two pods are named {name}")
-            store.unlisted.add(name)
-            names.append(name)
-        batch = Batch(submission, names, indexes, self._names.reserve_uids(len(names)), choice)
-        submission.created += len(names)
-        if choice is None:
-            store.unlisted.clear()
-            batch.time, batch.number = self._kernel.now, len(self._log)
-            self._add(batch.rows(range(len(names)), self._names))
-        else:
-            self._placement.receive_unlisted(batch)
-
-    def _add(self, rows: list[PodRow]) -> None:
-        """Register new rows of one submission, and offer them to the scheduler."""
-        self._register(rows)
-        self._log.add(rows, self._kernel.now // 1000)
+            row = PodRow(submission, name, new_uid(), index, position, number, now)
+            by_name[name] = by_uid[row.uid] = submission.rows[position] = row
+            rows.append(row)
+            position, number = position + 1, number + 1
+        submission.created = position
+        self._log.add(rows, now // 1000)
         for listener in self._ledger.on_change:
             listener()
         self._events.rows_added(rows)
 
-    def _register(self, rows: list[PodRow]) -> None:
-        for row in rows:
-            self._store.rows[row.name] = self._by_uid[row.uid] = row.submission.rows[row.position] = row
-
-    def reveal(self) -> None:
-        """Turn all unlisted pods into rows."""
-        if self._unlisted.placed or self._unlisted.new:
-            running, new = self._unlisted.reveal(self._names, self._exit)
-            self._placement.forget_examples()
-            self._register(running)
-            for rows in new:
-                self._add(rows)
-
-    def _enqueue(self) -> None:
-        self.reveal()
+    def enqueue(self) -> None:
         self._placement.enqueue()
 
     # -- running --------------------------------------------------------------------------------------------
 
-    def _start(self, rows: list[PodRow]) -> None:
+    def confirm(self, row: PodRow) -> None:
+        self._events.rows_bound([row])
+
+    def purge(self, numbers: Iterable[int], t_us: int) -> None:
+        self._log.purged_rows(numbers, t_us)
+
+    def start(self, rows: list[PodRow]) -> None:
         """Start pods that have just been bound. Neighbours of one submission that end together share a timer."""
         now = self._kernel.now
         self._log.started(rows, now // 1000)
@@ -218,16 +189,13 @@ class Rows:
             positions.append(row.position)
         run_ns = submission.arrival.run_ns[row.position] or 0
         self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead)
-        self._ended(submission, positions, map(_NUMBER, rows))
-        self._events.rows_succeeded(rows)
-
-    def _ended(self, submission: Submission, positions: list[int], numbers: Iterable[int]) -> None:
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
         if submission.job is not None:
-            submission.job.rows_succeeded(numbers)
+            submission.job.rows_succeeded(map(_NUMBER, rows))
         submission.unfinished -= len(positions)
         if not submission.unfinished and (submission.job or submission.gang):
             self._release(submission)
+        self._events.rows_succeeded(rows)
 
     def _release(self, submission: Submission) -> None:
         """Drop the references to a submission that has no rows any more."""
@@ -262,19 +230,13 @@ class Rows:
         spec = self._store.bound_specs.get(blank.spec, row.node_name)
         return blank.replaced(metadata=metadata, spec=spec, status=status)
 
-    def store(self, row: PodRow) -> None:
-        """Turn a pod into an object, and with it the others of its arrival and its gang."""
-        self._store_submission(row.submission)
-
-    def _store_by_uid(self, uid: str) -> None:
+    def store_pod(self, uid: str) -> None:
         if uid in self._by_uid:
-            self.store(self._by_uid[uid])
+            self._store_submission(self._by_uid[uid].submission)
 
-    def _store_all(self) -> None:
-        self.reveal()
-        for row in list(self._by_uid.values()):
-            if row.is_current:
-                self.store(row)
+    def store_all(self) -> None:
+        for uid in list(self._by_uid):
+            self.store_pod(uid)
         for submission in self._jobs.submissions():  # those whose pods so far have all succeeded
             self._store_submission(submission)
 
@@ -285,7 +247,7 @@ class Rows:
             self._store_together(self._gangs.pop(submission.gang, []))
 
     def _store_together(self, submissions: list[Submission]) -> None:
-        self._enqueue()
+        self.enqueue()
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
             self._ledger.follow(arrival, submission.first_replica, set(range(submission.created)) - rows.keys())

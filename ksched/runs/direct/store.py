@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.apiserver.deletion import DeleteOptions, Remove, begin_deletion, ready_to_remove
 from ksched.cluster.apiserver.errors import ApiError
@@ -15,8 +15,12 @@ from ksched.objects.core.pod import POD, PodStatus
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, GANG, RUNNING, SUCCEEDED
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
 from ksched.runs.direct.pod_row import PodRow
+from ksched.runs.jobs.ledger import CountedPods
 from ksched.runs.workloads import PodObservers
 from ksched.sim.kernel import Kernel
+
+if TYPE_CHECKING:
+    from ksched.runs.direct.jobs import TraceJob
 
 
 def stored_name(namespace: str | None, name: str) -> str:
@@ -36,6 +40,26 @@ class Owner:
 
     def pod_succeeded(self, uid: str) -> None:
         """Take note of a pod that has succeeded, to :meth:`PodStore.purge` it later."""
+
+
+class RowOwner(CountedPods):
+    """What the store, the nodes, the Job controller and the ledger ask of the pods that are rows. This one has none."""
+
+    def create(self, job: TraceJob, indexes: Sequence[int]) -> bool:
+        """Create pods of a Job as rows, or return False if the Job's pods are objects."""
+        return False
+
+    def enqueue(self) -> None:
+        """Pass the rows that have yet to be placed to the scheduling queue, before a later pod gets there."""
+
+    def confirm(self, row: PodRow) -> None:
+        """Notify the scheduler of the binding of a row."""
+
+    def start(self, rows: list[PodRow]) -> None:
+        """Start rows that have just been bound."""
+
+    def purge(self, numbers: Iterable[int], t_us: int) -> None:
+        """Record that rows which had succeeded were deleted."""
 
 
 class StoredPod:
@@ -75,9 +99,9 @@ class PodWatch:
     is_lost = False
     on_connection: tuple[Callable[[], object], ...] = ()
 
-    def __init__(self, kernel: Kernel, handlers: Handlers, rows: Mapping[str, PodRow] | None = None) -> None:
-        self.store: dict[tuple[str, str], Any] = {} if rows is None else _Seen(rows)
-        self.on_rows_bound: Callable[[list[PodRow]], object] = lambda rows: None
+    def __init__(self, kernel: Kernel, handlers: Handlers, pods: PodStore | None = None) -> None:
+        self.store: dict[tuple[str, str], Any] = {} if pods is None else _Seen(pods.rows)
+        self._pods = pods
         self._post = kernel.post
         self._on_add, self._on_update, self._on_delete = handlers
         self._changes: list[tuple[Any, bool]] = []
@@ -101,8 +125,8 @@ class PodWatch:
     def _deliver(self) -> None:
         changes, self._changes = self._changes, []
         for pod, is_gone in changes:
-            if type(pod) is PodRow:
-                self.on_rows_bound([pod])
+            if type(pod) is PodRow and self._pods is not None:
+                self._pods.row_owner.confirm(pod)
                 continue
             if is_gone:
                 self.drop(pod)
@@ -129,12 +153,7 @@ class PodStore:
         self.by_name: dict[str, StoredPod] = {}
         self.rows: dict[str, PodRow] = {}
         """The pods that are not objects yet, by name."""
-        self.unlisted: set[str] = set()
-        """The names of the pods that are not even rows."""
-        self.store_row: Callable[[PodRow], object] = lambda row: None
-        """Turns such a pod into an object."""
-        self.before_adding: Callable[[], object] = lambda: None
-        """Called before a pod is created as an object."""
+        self.row_owner = RowOwner()
         self.bound_specs = BoundSpecs(None)
         self.everything: PodWatch | None = None
         self.on_success: Callable[[Pod], object] | None = None
@@ -153,13 +172,13 @@ class PodStore:
     def find(self, name: str, uid: str | None) -> StoredPod | None:
         """Return the pod of this name as an object, unless a ``uid`` is given and differs."""
         if name in self.rows:
-            self.store_row(self.rows[name])
+            self.row_owner.store_pod(self.rows[name].uid)
         stored = self.by_name.get(name)
         return stored if stored is not None and (uid == stored.uid or uid is None) else None
 
     def unique_name(self, prefix: str) -> str:
         """Generate a name that no pod has."""
-        while (name := self._names.generate(prefix)) in self.by_name or name in self.rows or name in self.unlisted:
+        while (name := self._names.generate(prefix)) in self.by_name or name in self.rows:
             pass
         return name
 
@@ -174,7 +193,7 @@ class PodStore:
     def create(self, stored: StoredPod, pod: Pod) -> None:
         """Create a bare pod."""
         stored.name, stored.uid = stored_name(pod.namespace, pod.name), self._names.uid()
-        if stored.name in self.by_name or stored.name in self.rows or stored.name in self.unlisted:
+        if stored.name in self.by_name or stored.name in self.rows:
             raise NeedsFullModel(f"two pods are named {pod.name}")
         now = self._clock.timestamp()
         self._add(stored, pod, pod.metadata.replaced(uid=stored.uid, creation_timestamp=now, generation=1))
@@ -205,7 +224,7 @@ class PodStore:
         self._add(stored, blank, metadata)
 
     def _add(self, stored: StoredPod, pod: Pod, metadata: ObjectMeta) -> None:
-        self.before_adding()
+        self.row_owner.enqueue()
         try:
             pod = stored.pod = guarded_pod(self._admit(pod, metadata))
         except ApiError as error:

@@ -91,6 +91,16 @@ class _Workload:
     surplus: list[Attempt] = field(default_factory=list)
 
 
+class CountedPods:
+    """The owner of the replicas that a ledger only counts. This one has none."""
+
+    def store_pod(self, uid: str) -> None:
+        """Turn the pods of a pod's job into objects, which the ledger must :meth:`~JobLedger.follow`."""
+
+    def store_all(self) -> None:
+        """Do so for all jobs."""
+
+
 class JobLedger:
     """The jobs of one run. The attributes ``on_*`` are lists of listeners."""
 
@@ -105,9 +115,7 @@ class JobLedger:
         """Open replicas that are only counted: see :meth:`count`."""
         self.executing = 0
         """Those of them that are running."""
-        self.follow_pod: Callable[[str], object] = lambda uid: None
-        self.follow_all: Callable[[], object] = lambda: None
-        """Ask the owner of counted replicas to let the ledger :meth:`follow` one pod's job, or all."""
+        self.counted_pods = CountedPods()
         self.futile_restarts: Counter[Replica] = Counter()
         """Interruptions of each replica since it last saved work and since any replica ended."""
         self.has_saved_work = False
@@ -236,7 +244,7 @@ class JobLedger:
 
     def finish(self, held: Sequence[Arrival]) -> None:
         """Settle the pods that still run, and enter the ``held`` arrivals, whose dependencies never ended."""
-        self.follow_all()
+        self.counted_pods.store_all()
         for attempt in sorted(self.attempts.values(), key=lambda attempt: attempt.row):
             if attempt.replica is not None and attempt.interruption is None:
                 self.progress.end(attempt.uid)
@@ -277,7 +285,7 @@ class JobLedger:
 
     def suspend(self, uid: str, overhead: int | None) -> None:
         """Note that a pod is about to be stopped and will resume; see :meth:`WorkProgress.suspend`."""
-        self.follow_pod(uid)
+        self.counted_pods.store_pod(uid)
         if uid in self.attempts:
             self.attempts[uid].is_suspended = True
             self.progress.suspend(uid, overhead)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable, Sequence
-from itertools import chain, repeat
+from itertools import chain
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 from ksched.accounting.arrays import Groups
 from ksched.objects import CPU, MEMORY, Node, Pod, allocatable_amounts, node_devices
 from ksched.objects.resources import PODS
-from ksched.objects.wellknown import DEFAULT_NAMESPACE, FAILED, FINISHED, RUNNING, ZONE_LABEL
+from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, ZONE_LABEL
 from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.tables import NodeTable, PodView, SpecInfo
@@ -24,15 +24,12 @@ from ksched.units import SECOND
 
 if TYPE_CHECKING:
     from ksched.runs.direct.pod_row import PodRow
-    from ksched.runs.direct.unlisted import Batch
 
 Ints = npt.NDArray[np.int64]
 
 
 _GROWTH = 1024
 """Growth increment in rows for columns filled in later."""
-_FORESEEN_BLOCK = 512
-_NAMESPACE, _NAMES = f"{DEFAULT_NAMESPACE}/", attrgetter("names")
 _NEVER = array("q", [NEVER]) * _GROWTH
 _ZERO = array("i", [0]) * _GROWTH
 _NO_WORK = array("q", [0]) * _GROWTH
@@ -64,8 +61,7 @@ class PodLog:
 
     def __init__(self) -> None:
         self._unwritten: list[PodView] = []
-        self._foreseen: list[Batch] = []
-        self._count = 0
+        self.count = 0
         self._names = Texts()
         self._workload = Texts()
         self._job = Texts()
@@ -103,7 +99,7 @@ class PodLog:
         """Pods that ever got a node."""
 
     def __len__(self) -> int:
-        return self._count
+        return self.count
 
     @property
     def tried(self) -> int:
@@ -120,13 +116,13 @@ class PodLog:
 
     def add(self, pods: Sequence[PodView], t_us: int) -> int:
         """Record that pending pods were created, and return the row of the first."""
-        first = row = self._count
+        first = row = self.count
         for pod in pods:
             self._row[pod.uid] = row
             self._t_create.append(t_us)
             row += 1
         self._unwritten += pods
-        self._count = row
+        self.count = row
         self.pending += row - first
         if len(self._unwritten) >= BLOCK:
             self._write()
@@ -137,80 +133,14 @@ class PodLog:
     def _write(self) -> None:
         """Append names and specs of the latest pods to the columns."""
         pods, self._unwritten = self._unwritten, []
-        if pods:
-            self._append(*(map(attrgetter(name), pods) for name in ("key", "workload", "job", "index", "info")))
-
-    def _append(self, *columns: Iterable[Any]) -> None:
-        keys, workloads, jobs, indexes, specs = columns
-        self._names.extend(keys)
-        self._workload.extend(workloads)
-        self._job.extend(jobs)
-        self._index.extend(indexes)
-        codes, infos = self._codes, list(specs)
+        if not pods:
+            return
+        for column, name in ((self._names, "key"), (self._workload, "workload"), (self._job, "job")):
+            column.extend(map(attrgetter(name), pods))
+        self._index.extend(map(attrgetter("index"), pods))
+        codes, infos = self._codes, [pod.info for pod in pods]
         code_of = {info: codes.setdefault(_requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
         self._requests.extend(map(code_of.__getitem__, infos))
-
-    def foresee_with(self, node_names: Sequence[str], overhead_ns: int) -> None:
-        """Set the names of the node rows, and the time that a start takes, for :meth:`foresee`."""
-        self._foreseen_with = node_names, overhead_ns
-
-    def foresee(self, batch: Batch) -> int:
-        """Record pods that are created and start now as if they had already succeeded; return the row of the first.
-
-        The caller must count down ``running``, and call :meth:`revoke_ends` before anything else uses this log.
-        """
-        first, count = self._count, len(batch.names)
-        if first - len(self._t_create) >= _FORESEEN_BLOCK:
-            self._write_foreseen()
-        self._foreseen.append(batch)
-        self._count += count
-        self.running += count
-        self.scheduled += count
-        while self._count > self._room:
-            self._grow()
-        return first
-
-    def _write_foreseen(self) -> None:
-        self._write()
-        batches, self._foreseen = self._foreseen, []
-        (node_names, overhead_ns), rows = self._foreseen_with, slice(len(self._t_create), self._count)
-
-        def joined(name: str) -> Iterable[Any]:
-            return chain.from_iterable(map(attrgetter(name), batches))
-
-        def repeated(name: str) -> Iterable[Any]:
-            values = map(attrgetter(name), batches)
-            is_one_each = rows.stop - rows.start == len(batches)
-            return values if is_one_each else chain.from_iterable(map(repeat, values, map(len, map(_NAMES, batches))))
-
-        indexes = list(joined("indexes"))
-        texts = map(repeated, ("submission.arrival.workload", "submission.name"))
-        self._append(map(_NAMESPACE.__add__, joined("names")), *texts, indexes, repeated("submission.admitted.info"))
-        start_ns, useful_ns = np.fromiter(repeated("time"), np.int64), np.fromiter(joined("run_ns"), np.int64)
-        start, end = start_ns // 1000, (start_ns.view(np.uint64) + (useful_ns.view(np.uint64) + overhead_ns)) // 1000
-        self._t_create.frombytes(start.tobytes())
-        nodes = list(map(self._node.code, map(node_names.__getitem__, joined("nodes"))))
-        for columns, values in (
-            ((self._t_scheduled, self._t_running), start),
-            ((self._t_end, self._t_finished, self._t_stopped), end),
-            ((self._replica,), indexes),
-            ((self._useful_ns,), useful_ns),
-            ((self._wasted_ns,), overhead_ns),
-            ((self._node.codes,), nodes),
-            ((self._outcome.codes,), self._outcome.code("scheduled")),
-            ((self._attempts,), 1),
-        ):
-            for column in columns:
-                numbers(column)[rows] = values
-
-    def revoke_ends(self, pods: Sequence[PodRow]) -> None:
-        """Complete the records of :meth:`foresee`, given those of its pods that are still running."""
-        if self._foreseen:
-            self._write_foreseen()
-        for pod in pods:
-            row = self._row[pod.uid] = pod.number
-            self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = NEVER
-            self._replica[row], self._useful_ns[row], self._wasted_ns[row] = -1, 0, 0
 
     def _grow(self) -> None:
         self._room += _GROWTH
@@ -275,15 +205,12 @@ class PodLog:
 
     def started(self, pods: Sequence[PodRow], t_us: int) -> None:
         """Record that pods were bound and run at once."""
-        node, scheduled = self._node, self._outcome.code("scheduled")
+        node, nodes, scheduled = self._node.code, self._node.codes, self._outcome.code("scheduled")
+        outcomes, reasons = self._outcome.codes, self._reason.codes
         for pod in pods:
             row = pod.number
             self._t_scheduled[row] = self._t_running[row] = t_us
-            node.codes[row], self._outcome.codes[row], self._reason.codes[row] = (
-                node.code(pod.node_name),
-                scheduled,
-                NEVER,
-            )
+            nodes[row], outcomes[row], reasons[row] = node(pod.node_name), scheduled, NEVER
         count = len(pods)
         self.pending -= count
         self.running += count

@@ -157,11 +157,6 @@ class Recorder:
         self.decisions.attempts += count
         self.requests.sent(self._kernel.now, count)
 
-    @property
-    def may_read_pods(self) -> bool:
-        """Whether something that is sampled may look at the pods on the nodes."""
-        return bool(self._probes or self.on_sample)
-
     def finish(self) -> None:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
         if self._last_sample != (self.now_us, self.decisions.attempts, self.pods.running):

@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from typing import NamedTuple
 
+from ksched.cluster.scheduler.dispatch import Passive
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Outcome, Rejection
 from ksched.objects import Node, Pod
@@ -47,7 +48,7 @@ class DecisionObserver:
         self._attempts: Counter[str] = Counter()
         self._kernel = cluster.kernel
         self._scheduler: Scheduler = cluster.scheduler
-        self._scheduler.is_passive = True
+        self._scheduler.dispatcher = Passive()
         self._checked: tuple[int, Backlog] | None = None
         cluster.pod_observers.added.append(self._changed)
         cluster.pod_observers.changed.append(self._changed)
