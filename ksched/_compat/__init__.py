@@ -31,6 +31,7 @@ _ADVICE: dict[str, str] = _MOVED["advice"]
 
 EXTENSIONS = {
     "framework.framework": "_compat.framework",
+    "tables.node_table": "_compat.node_table",
     "ksched_plugins.backfilling.backfill": "ksched_plugins.compat.backfill",
     "ksched_plugins.kubernetes.default_preemption": "ksched_plugins.compat.default_preemption",
     "ksched_plugins.queues.job_order": "ksched_plugins.compat.job_order",

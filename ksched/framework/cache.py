@@ -6,6 +6,8 @@ sees it; it is forgotten if binding fails and confirmed when the watch shows it 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
 from ksched.objects import Node, Pod
 from ksched.tables import NodeTable, PodView
@@ -63,10 +65,12 @@ class SchedulerCache:
             self.table.remove_pod(uid)
         self.table.add_pod(PodView(pod), node_name)
 
-    def confirm(self, pod: PodView) -> None:
-        """Confirm the assumption of a pod whose view already shows it as bound."""
-        self._assumed.pop(pod.uid, None)
-        self.table.renewed.touch(self.table.index[pod.node_name])
+    def confirm(self, pods: Sequence[PodView]) -> None:
+        """Confirm the assumption of pods whose views already show them as bound."""
+        for pod in pods if self._assumed else ():
+            self._assumed.pop(pod.uid, None)
+        index = self.table.index
+        self.table.renewed.touch_many([index[pod.node_name] for pod in pods])
 
     def update_pod(self, pod: Pod) -> None:
         """Apply a change that affects the table's columns (labels, requests, deletion)."""

@@ -24,7 +24,7 @@ from ksched.framework import (
     Status,
 )
 from ksched.framework.events import OnlyPods, QueueingHint
-from ksched.framework.jobs.store import Job
+from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.metering import override_methods
 from ksched.framework.mistakes import plugin_error
 from ksched.framework.protocols import Handle, has_method
@@ -249,7 +249,7 @@ class JobRecovery:
         """Return the policies' plan, or one without changes if a policy raises."""
         store = self._store
         shown = self._show(self._suspects.popleft()) if self._suspects else []
-        changed = store.changed | {job.id for job in store.dirty}
+        changed = store.changed | store.dirty
         try:
             result = self._jobs.planner.plan(now)
         except Exception as error:
@@ -265,18 +265,14 @@ class JobRecovery:
 
     def _show(self, jobs: list[Job]) -> list[Job]:
         """Show hidden jobs to the policies as changed, and return those that still exist."""
-        self._store.hidden -= {job.id for job in jobs}
-        present = [job for job in jobs if job.pods]
-        for job in present:
-            self._store.changed.add(job.id)
-        return present
+        self._store.hide(jobs, undo=True)
+        return [job for job in jobs if job.pods]
 
-    def _narrow_down(self, shown: list[Job], changed: set[int], message: str) -> None:
+    def _narrow_down(self, shown: list[Job], changed: dict[Job, None], message: str) -> None:
         """Hide the jobs that may have caused a failure."""
         store = self._store
-        visible = [store.by_slot[slot] for slot in store.slots().tolist()]
-        suspects = [job for job in visible if job.id in changed] or visible
-        store.hidden |= {job.id for job in suspects}
+        suspects = [job for job in store.listed if job in changed] or list(store.listed)
+        store.hide(suspects)
         if len(suspects) == 1 and suspects == shown:
             self._report(suspects[0], message)
             self._kernel.call_later(_RETRY, self._retry, suspects)
@@ -292,16 +288,12 @@ class JobRecovery:
         self._jobs.replan()
 
     def _empty_plan(self, now: int) -> tuple[JobPlan, JobTable]:
-        store = self._store
-        hidden, changed = store.hidden, store.changed
-        store.hidden = {job.id for job in store.by_slot.values()}
-        jobs = JobTable(store, now)
-        store.hidden, store.changed = hidden, changed
+        jobs = JobTable(JobStore(self._store.capacity, self._scheduler.objects), now)
         return JobPlan(self._jobs.planner, jobs, now), jobs
 
     def _report(self, job: Job, message: str) -> None:
         scheduler = self._scheduler
-        self._jobs.reports.forget(job)
+        job.row.reported = -1
         for pod in job.held_back():
             scheduler.cluster.report_unschedulable(pod, "SchedulerError", message, None)
             decision = Decision(pod, Outcome.ERROR, self._kernel.now, 1, scheduler.cache.table.n, 0)

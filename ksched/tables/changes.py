@@ -47,9 +47,19 @@ class ChangeLog:
         self._rows.append(row)
         self.position += 1
         if self.position > self._end:
-            del self._rows[:_KEEP]
-            self._start += _KEEP
-            self._end += _KEEP
+            self._trim()
+
+    def touch_many(self, rows: list[int]) -> None:
+        """Record that some ``rows`` changed."""
+        self._rows.fromlist(rows)
+        self.position += len(rows)
+        while self.position > self._end:
+            self._trim()
+
+    def _trim(self) -> None:
+        del self._rows[:_KEEP]
+        self._start += _KEEP
+        self._end += _KEEP
 
     def touch_all(self) -> None:
         """Mark all rows as changed, invalidating older positions."""

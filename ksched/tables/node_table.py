@@ -11,7 +11,7 @@ kube-scheduler's cache does when a pod is seen before its node.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 import numpy as np
@@ -422,6 +422,36 @@ class NodeTable:
             del self._pods[node_name]
         return placed
 
+    def add_pods(self, pods: Sequence[PodView], rows: list[int]) -> None:
+        """Do :meth:`add_pod` for current views of new pods that share their spec, given the rows of their nodes."""
+        if not self._holds_only_resources(pods[0].info):
+            for pod, row in zip(pods, rows, strict=True):
+                self.add_pod(pod, self.node_names[row])
+            return
+        names, node_of, by_node = self.node_names, self._node_of, self._pods
+        for pod, row in zip(pods, rows, strict=True):
+            name = node_of[pod.uid] = names[row]
+            by_node.setdefault(name, {})[pod.uid] = _new_tuple(PlacedPod, (pod, ()))
+        self._hold_resources(rows, pods[0].info, 1)
+        self._usage.touch_many(rows)
+
+    def remove_pods(self, pods: Sequence[PodView]) -> None:
+        """Do :meth:`remove_pod` for pods that share their spec, and whose nodes are in the table."""
+        if len(pods) == 1 or not self._holds_only_resources(pods[0].info):
+            for pod in pods:
+                self.remove_pod(pod.uid)
+            return
+        rows, node_of, by_node, index = [], self._node_of, self._pods, self.index
+        for pod in pods:
+            del by_node[name := node_of.pop(pod.uid)][pod.uid]
+            rows.append(index[name])
+        self._hold_resources(rows, pods[0].info, -1)
+        self._usage.touch_many(rows)
+
+    def _holds_only_resources(self, info: SpecInfo) -> bool:
+        holds_more = info.gpu or info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity
+        return not (holds_more or self.counts.counting) and self._fork is None
+
     def renew_pod(self, uid: str, pod: Pod, node_name: str | None = None) -> bool:
         """Replace the pod object where neither its requests nor its labels changed.
 
@@ -459,20 +489,18 @@ class NodeTable:
         elif not pods:
             del self._pods[node_name]
 
+    def _hold_resources(self, rows: Sequence[int], info: SpecInfo, sign: int) -> None:
+        _, step, amounts = self._held_by.get(info) or self._contribution(info)
+        held, states, step = self._held_rows, self.states.by_row, sign * step
+        for row in rows:
+            for resource, amount in amounts:
+                held[resource][row] += sign * amount
+            states[row] += step
+        self.priorities[info.priority] += sign * len(rows)
+
     def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
         pod, devices = placed
-        info = pod.info
-        _, step, amounts = self._held_by.get(info) or self._contribution(info)
-        held = self._held_rows
-        if sign > 0:
-            for resource, amount in amounts:
-                held[resource][row] += amount
-            self.states.by_row[row] += step
-        else:
-            for resource, amount in amounts:
-                held[resource][row] -= amount
-            self.states.by_row[row] -= step
-        self.priorities[info.priority] += sign
+        self._hold_resources((row,), info := pod.info, sign)
         if devices:
             self.devices.hold(row, info.gpu, devices, sign)
         if info.host_ports:

@@ -256,7 +256,7 @@ class EventHandlers:
         if tracked_gang(pod):
             self._gangs.remove(PodView(pod))
         if self._jobs is not None:
-            self._jobs.remove(PodView(pod))
+            self._jobs.remove([PodView(pod)])
         for plugin in self._accounting:
             call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:
@@ -296,13 +296,12 @@ class EventHandlers:
         if pods[0].gang is not None:
             self._gangs.put(*pods)
         self._progress.version += 1
-        for pod in pods:
-            if self._jobs is not None:
-                self._jobs.bound(pod.uid, pod.node_name)
-            self._cache.confirm(pod)
+        if self._jobs is not None:
+            self._jobs.bound(pods)
+        self._cache.confirm(pods)
         if self._queue.has_pods():
-            self._queue.delete(pod.uid)
-            new = pod.pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
+            self._queue.delete(pods[0].uid)
+            new = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
 
     def rows_succeeded(self, pods: Sequence[PodView]) -> None:
@@ -316,15 +315,15 @@ class EventHandlers:
         if is_gang:
             self._gangs.remove(*pods)
         if self._jobs is not None:
-            self._jobs.remove(*pods, succeeded=True)
-        for pod in pods:
-            for plugin in self._accounting if is_gang else self._accounting_alone:
-                # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
-                view = PodView(pod.pod) if plugin in self._accounting_alone else pod
+            self._jobs.remove(pods, succeeded=True)
+        for plugin in self._accounting if is_gang else self._accounting_alone:
+            # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
+            for view in [PodView(pods[0].pod)] if plugin in self._accounting_alone else pods:
                 call_plugin(plugin, "pod_gone", view, self._kernel.now)
-            self._cache.table.remove_pod(pod.uid)
+        self._cache.table.remove_pods(pods)
         if self._queue.has_pods():
-            self.moved(ASSIGNED_POD_DELETE, pod.pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None, None)
+            old = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None
+            self.moved(ASSIGNED_POD_DELETE, old, None)
         if is_gang:
             self._gangs.succeeded(*pods)
 

@@ -8,9 +8,8 @@ plan once the last one has been carried out as far as possible. Admitted pods th
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial, reduce
-from operator import attrgetter
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
@@ -31,7 +30,7 @@ from ksched.objects import Condition, Pod
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel, Timer
-from ksched.tables import PodView
+from ksched.tables import NODE, USAGE, PodView
 from ksched.tables.arrays import Int64Array
 
 if TYPE_CHECKING:
@@ -39,7 +38,6 @@ if TYPE_CHECKING:
 
 _PATIENCE = 90 * SECOND
 """How long a start waits for stopped pods to terminate and to be replaced."""
-_POSITION = attrgetter("position")
 _MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
 
@@ -86,7 +84,7 @@ class JobLevel:
         self._arrived: dict[Job, None] = {}
         self._vacating: dict[Job, None] = {}
         self._needs_plan = self._needs_step = self._is_scheduled = False
-        self._planned_for: list[int] = []  # the version of the table at the last plan
+        self._planned_for = -1  # the version of the table at the last plan
         self._timer: Timer | None = None
         self._plans = (0, 0, 0)
         """The current millisecond, the plans made in it, and their limit."""
@@ -107,15 +105,12 @@ class JobLevel:
             if job is None:
                 self.workers.delete(pod)
                 return True
-        job = self._store.add(pod, self._kernel.now, job)
+        is_gang = pod.gang is not None
+        job = self._store.add((pod, *others) if is_gang else (pod,), self._kernel.now, job)
         if spec.node_name:
             job.nodes[pod.uid] = spec.node_name
-        self.reports.forget(job)
-        for other in others:
-            if pod.gang is None:
-                self.add(other)
-            else:
-                self._store.add(other, self._kernel.now, job)
+        for other in () if is_gang else others:
+            self.add(other)
         promise = None if spec.node_name else self._promise
         if promise is not None and pod.priority == job.template.priority and promise.only_waits(job):
             self._arrived[job], self._needs_step = None, True
@@ -136,7 +131,7 @@ class JobLevel:
                 self._scheduler.queue.delete(uid)
             return not node and new.spec.scheduler_name in self._profiles and not new.spec.scheduling_gates
         if new.metadata.deletion_timestamp is not None:
-            self._store.remove(uid, interrupted=True)
+            self._store.remove([uid], interrupted=True)
             self.replan()
         elif not node:
             job.pods[uid] = PodView(new)
@@ -144,33 +139,35 @@ class JobLevel:
                 self.touch(job)
             return uid not in job.queued
         elif not old.spec.node_name:
-            self.bound(uid, node)
+            self.bound([PodView(new)])
         return False
 
-    def bound(self, uid: str, node: str) -> None:
-        """Note that a pod has been bound."""
-        if (job := self._store.by_pod.get(uid)) is not None:
-            if uid not in job.queued or job in self._stalled or not self.planner.allocates:
-                self.touch(job)
-            job.nodes[uid], job.placed = node, None
-            job.queued.pop(uid, None)
-
-    def remove(self, *pods: PodView, succeeded: bool = False) -> None:
-        """Forget pods that have finished or were deleted; they may be known to have ``succeeded``."""
-        only_frees = True
+    def bound(self, pods: Sequence[PodView]) -> None:
+        """Note that pods have been bound."""
+        by_pod, is_planned = self._store.by_pod, self.planner.allocates
         for pod in pods:
-            uid = pod.uid
-            if (job := self._store.by_pod.get(uid)) is None:
+            if (job := by_pod.get(uid := pod.uid)) is not None:
+                if uid not in job.queued or job in self._stalled or not is_planned:
+                    self.touch(job)
+                job.nodes[uid], job.placed = pod.node_name, None
+                job.queued.pop(uid, None)
+
+    def remove(self, pods: Sequence[PodView], *, succeeded: bool = False) -> None:
+        """Forget a pod that has finished or was deleted, or pods of one spec that are known to have ``succeeded``."""
+        only_frees, interrupted = True, pods[0].is_leaving
+        for uids in [[pod.uid for pod in pods]] if pods[0].gang is not None else [[pod.uid] for pod in pods]:
+            if (job := self._store.by_pod.get(uids[0])) is None:
                 only_frees = False
             else:
-                interrupted = pod.is_leaving
                 only_frees = only_frees and not (interrupted or job.curve) and len(job.nodes) == len(job.pods)
-                if job.submitted and not interrupted and uid in job.nodes and uid not in job.workers:
-                    job.vacated.append(job.nodes[uid])
-                    self._vacating[job] = None
-                self._store.remove(uid, interrupted=interrupted, succeeded=succeeded)
-            self.planner.leaving.pop(uid, None)
-            self.reports.attempts.pop(uid, None)
+                for uid in uids if job.submitted and not interrupted else ():
+                    if uid in job.nodes and uid not in job.workers:
+                        job.vacated.append(job.nodes[uid])
+                        self._vacating[job] = None
+                self._store.remove(uids, interrupted=interrupted, succeeded=succeeded)
+            for uid in uids if self.planner.leaving or self.reports.attempts else ():
+                self.planner.leaving.pop(uid, None)
+                self.reports.attempts.pop(uid, None)
         self._offered.clear()
         if only_frees and self._promise is not None and self._promise.only_starts:
             self._check_capacity()
@@ -219,12 +216,12 @@ class JobLevel:
         if self._timer is None:
             return None
         free = self._capacity.free()
-        fits = (job.held_back() and self._fits(job, free) for job in self._store.by_slot.values())
+        fits = (job.held_back() and self._fits(job, free) for job in self._store.by_key.values())
         return self._timer.time if not self.planner.allocates or any(fits) else None
 
     def held_back_pods(self) -> int:
         """Count the pods that no plan has admitted."""
-        return sum(len(job.pods) - len(job.nodes) - len(job.queued) for job in self._store.by_slot.values())
+        return sum(len(job.pods) - len(job.nodes) - len(job.queued) for job in self._store.by_key.values())
 
     # -- planning -------------------------------------------------------------------------------------------
 
@@ -267,18 +264,19 @@ class JobLevel:
         plan, jobs = self.make_plan(now)
         self._planned_for, planned_before = self._table_version(), self._planned_for
         self._count_plan(len(jobs))
-        reserves = bool(planner.leaving or planner.starting)
+        reserves, listed = bool(planner.leaving or planner.starting), self._store.listed
         for row, change in plan.changes.items():
-            reserves |= change.stops or change.limits is not None or len(change.placement.rows) > jobs.pods.item(row)
+            reserves |= change.stops or change.limits is not None or len(change.placement.rows) > listed[row].row.pods
         if reserves:
             self.reports.report_preemptions(plan, jobs)
         for row, change in plan.changes.items():
-            self._carry_out(jobs.record(row), change, reserves)
+            self._carry_out(listed[row], change, reserves)
         if not planner.allocates:
             self._admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
         self._arrived.clear()
-        is_settled = not (reserves or self._stalled or self._asks_post_filters)
+        has_promised = plan.only_starts or plan.blocked_priority is not None
+        is_settled = has_promised and not (reserves or self._stalled or self._asks_post_filters)
         self._promise = PlanPromise(planner, plan, jobs, trusts_capacity=self._uses_caches) if is_settled else None
         self._needs_check = plan.repeats and bool(plan.changes)
         if self._asks_post_filters and plan.changes:
@@ -303,8 +301,9 @@ class JobLevel:
                 self._stalled[job], self._needs_plan = None, True
                 self._add_to_queue(job, job.held_back())
 
-    def _table_version(self) -> list[int]:
-        return list(map(_POSITION, self._capacity.table.logs.values()))
+    def _table_version(self) -> int:
+        logs = self._capacity.table.logs
+        return logs[USAGE].position + logs[NODE].position
 
     def _count_plan(self, jobs: int) -> None:
         instant = self._kernel.now // MILLISECOND
@@ -406,7 +405,8 @@ class JobLevel:
         free, shapes, limits = capacity.free(), capacity.shapes_of(pods), None
         if not start.is_reserved:
             return len(capacity.fit(shapes, free)) == len(pods)
-        usable, is_uniform = self.planner.free()[0], shapes.count(shapes[0]) == len(shapes)
+        self.planner.reset_room()
+        usable, is_uniform = self.planner.room.free(), shapes.count(shapes[0]) == len(shapes)
         capacity.add(usable, capacity.placement(start.nodes, start.shapes))
         usable = np.minimum(usable, free)
         if start.limits is not None:
@@ -505,8 +505,7 @@ class JobLevel:
             for enabled in framework.profile.points["permit"]:  # gang plugins must not wait for it
                 if has_method(plugin := framework.plugins[enabled.plugin.name], "pod_gone"):
                     call_plugin(plugin, "pod_gone", pod, self._kernel.now)
-            self.reports.forget(job)
-            self._store.dirty[job] = None
+            job.row.reported, self._store.dirty[job] = -1, None
         self._delete_workers(job, lambda uid: uid not in job.nodes and job.start is None)
 
     def _stop(self, job: Job, change: Change) -> None:
@@ -537,7 +536,7 @@ class JobLevel:
         if pod.uid in job.nodes:
             shape = self._capacity.shape_of(pod)
             self.planner.leaving[pod.uid] = Leaving(job.nodes[pod.uid], shape, self._kernel.now + _PATIENCE)
-        self._store.remove(pod.uid, interrupted=True)
+        self._store.remove([pod.uid], interrupted=True)
 
     def _release_workers(self) -> None:
         """Delete the additional pods of elastic jobs whose own pods have ended or were interrupted."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -13,11 +14,10 @@ from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import NODE, PodView
+from ksched.tables.arrays import IntArray
 
 if TYPE_CHECKING:
     from ksched.cluster.scheduler.scheduler import Scheduler
-
-_REPORTED = "reported reason"
 
 
 class JobEvent(NamedTuple):
@@ -42,7 +42,9 @@ class JobReports:
         """False if nothing reads why jobs wait."""
         self.attempts: dict[str, int] = {}
         """Attempts of pods that are outside the scheduling queue, by uid."""
-        self.latest: tuple[JobPlan, JobTable] | None = None
+        self._order: tuple[array[int], IntArray] | None = None
+        """The ids of the jobs in the latest plan, and the order that it gave their rows."""
+        self._had_holds = False
         self.version = 0
         """Changes with the pods that wait."""
         self._listed: tuple[object, list[tuple[str, QueuedPod]]] = (None, [])
@@ -51,7 +53,6 @@ class JobReports:
         self._scheduler = scheduler
         self._kernel = kernel
         self._planner = planner
-        planner.store.memory[_REPORTED] = (np.full(len(planner.store.state), -1.0), -1.0)
 
     def emit(self, job: Job, action: str, size: int, plugin: str, reason: str, pods: Sequence[PodView]) -> None:
         """Publish an event."""
@@ -59,18 +60,22 @@ class JobReports:
         for listener in self.on_event:
             listener(event)
 
-    def forget(self, job: Job) -> None:
-        """Report a job again if it waits, because it has other pods now."""
-        self._planner.store.memory[_REPORTED][0][job.slot] = -1
-
     def report_waiting(self, plan: JobPlan, jobs: JobTable) -> None:
         """Report the jobs that a plan leaves waiting for a new reason."""
-        reported = self._planner.store.memory[_REPORTED][0]
-        self.latest, self.version = (plan, jobs), self.version + 1
+        self._order = None if plan.given_order is None else (jobs.columns.ids[:], plan.given_order)
+        self.version += 1
         if not self.reports_waits:
             return
-        for row in ((plan.sizes < jobs.pods) & (reported[jobs.slots] != plan.reasons)).nonzero()[0].tolist():
-            self._report_wait(jobs.record(row), plan.reasons.item(row), plan.sizes.item(row))
+        if plan.has_holds or self._had_holds:
+            rows = ((plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)).nonzero()[0].tolist()
+        else:  # the other jobs waited for their turn in the last plan too
+            changed = [job.row for job in jobs.changed_jobs if job.row.reported and job.row.size < job.row.pods]
+            rows = sorted({*[jobs.columns.position(row) for row in changed if row.is_listed], *plan.changes})
+        self._had_holds = plan.has_holds
+        for row in rows:
+            job, size, code = jobs.record(row), plan.size(row), plan.reasons.item(row) if plan.has_holds else 0
+            if size < job.row.pods and job.row.reported != code:
+                self._report_wait(job, code, size)
 
     def report_arrivals(self, jobs: Iterable[Job]) -> None:
         """Report new jobs that wait without a plan."""
@@ -79,7 +84,9 @@ class JobReports:
             self._report_wait(job, 0, 0)
 
     def _report_wait(self, job: Job, code: int, size: int) -> None:
-        self._planner.store.memory[_REPORTED][0][job.slot] = code
+        job.row.reported = code
+        if job.row.is_listed:
+            self._planner.store.columns.update(job.row)
         if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
             plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
             self.emit(job, "wait", size, plugin, reason, pods)
@@ -110,15 +117,12 @@ class JobReports:
         """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan."""
         store, version = self._planner.store, (self.version, self._scheduler.progress.version)
         if self._listed[0] != version:
-            order = self.latest[0].given_order if self.latest else None
-            slots = [] if self.latest is None or order is None else self.latest[1].slots[order].tolist()
-            ranks, pods = {slot: rank for rank, slot in enumerate(slots)}, []
-            waiting = store.by_slot.values()
-            for job in sorted(
-                waiting, key=lambda job: (ranks.get(job.slot, len(ranks)), -job.template.priority, job.id)
-            ):
+            ids = [] if self._order is None else np.array(self._order[0])[self._order[1]].tolist()
+            ranks, pods = {number: rank for rank, number in enumerate(ids)}, []
+            jobs = store.by_key.values()
+            for job in sorted(jobs, key=lambda job: (ranks.get(job.id, len(ranks)), -job.row.priority, job.id)):
                 for pod in job.held_back():
-                    queued = QueuedPod(pod, round(store.fixed["submit_s"].item(job.slot) * SECOND))
+                    queued = QueuedPod(pod, round(job.row.submit_s * SECOND))
                     queued.attempts = self.attempts.get(pod.uid, 0)
                     pods.append(("unschedulable", queued))
             self._listed = (version, pods)

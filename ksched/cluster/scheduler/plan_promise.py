@@ -33,11 +33,12 @@ class PlanPromise:
 
     def may_start(self) -> bool:
         """Return whether a plan could start a job now."""
-        planner, columns = self._planner, self._planner.store.columns
+        planner, read = self._planner, self._planner.store.columns.read
         if not self.only_starts or planner.store.stalled or planner.preempts_by_priority or planner.capacity.means:
             return True
-        slots = planner.store.slots() if self._blocked is None else np.array([self._blocked.slot])
-        if not len(slots := slots[columns["waits"][slots]]):
-            return False
-        shapes, needed = columns["shape"][slots], columns["needed"][slots]
-        return bool(np.count_nonzero(planner.room.may_fit(shapes, needed, *planner.free())))
+        planner.reset_room()
+        if self._blocked is not None:
+            row = self._blocked.row
+            return row.waits and planner.room.total(row.shape) >= row.needed
+        waits = read("waits")
+        return bool(np.count_nonzero(planner.room.totals(read("shape")[waits]) >= read("needed")[waits]))

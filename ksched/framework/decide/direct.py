@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,9 +16,8 @@ from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.jobs.capacity import count_fitting
 from ksched.framework.protocols import is_shipped
-from ksched.tables import IMAGES, NODE, NodeView, PodView
-from ksched.tables.arrays import IntArray
-from ksched.tables.changes import Rows
+from ksched.tables import IMAGES, NODE, Memo, NodeView, PodView, SpecInfo
+from ksched.tables.arrays import Int64Array, IntArray
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
@@ -35,6 +34,12 @@ class DirectChoice:
         self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
         self._may_skip_scores = check is None and all(is_shipped(plugin) for plugin, _ in cache.plugins.scores)
+        scorers = [plugin for plugin, weight in cache.plugins.scores if weight > 0]
+        self._is_first_fit = len(cache.plugins.scores) == len(scorers) == 1 and _prefers_first_name(scorers[0])
+        self.fills_in_order = self._is_first_fit and check is None
+        """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
+        self._name_order: tuple[int, IntArray] = -1, np.empty(0, dtype=np.intp)
+        self._requests: Memo[SpecInfo, tuple[tuple[str, ...], Int64Array]] = Memo()
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -82,16 +87,13 @@ class DirectChoice:
         tied, calls = self._cache.best_rows(entry, needs_scores=False), entry.uncached
         if tied is None or not len(tied):
             return None
-        if calls is not None and calls.calls_scores:
+        if calls is not None and calls.calls_scores and not self._is_first_fit:
             tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
         if len(tied) == 1:
             return int(tied[0])
-        return self._break_tie(tied, pod.first_tie_break or new_cycle(self._framework, pod).tie_break())
-
-    def _break_tie(self, tied: Rows, draw: int) -> int:
-        if self._by_name:
+        if self._by_name or self._is_first_fit:
             return int(tied[self._table.name_ranks()[tied].argmin()])
-        return int(tied[draw % len(tied)])
+        return int(tied[(pod.first_tie_break or new_cycle(self._framework, pod).tie_break()) % len(tied)])
 
     def _best_with_scores(self, entry: SignatureEntry, pod: PodView, cycle: Cycle) -> IntArray:
         """Return the rows with the highest total, including the scores that are not cached."""
@@ -109,19 +111,31 @@ class DirectChoice:
         best: IntArray = rows[totals == totals.item(totals.argmax())]
         return best
 
-    def all_fit(self, pods: list[PodView]) -> bool:
-        """Return whether pods of one spec are certain to find nodes, whichever nodes the scores choose."""
+    def room(self, pods: Sequence[PodView]) -> Int64Array | None:
+        """Return how many pods of one spec each node is certain to take, if their requests alone decide that."""
         entry = self.entry(pods[0])
         plugin = None if entry is None else entry.resource_filter(alone=True)
         if entry is None or plugin is None or entry.totals is None or entry.uncached is None:
-            return False
+            return None
         if not entry.uncached.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
-            return False
-        if any(each.concerns(pod) for each in entry.uncached.selective for pod in pods):
-            return False
+            return None
+        if len(pods) > 1 and any(any(map(each.concerns, pods)) for each in entry.uncached.selective):
+            return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
-            return False
-        amounts = call_plugin(plugin, "required_resources", pods[0])
-        free = NodeView(self._table).free_of(tuple(amounts))
-        room = count_fitting(free, np.array(list(amounts.values())))
-        return int(room[entry.totals.eligible].sum()) >= len(pods)
+            return None
+        if (request := self._requests.get(pods[0].info)) is None:
+            amounts = call_plugin(plugin, "required_resources", pods[0])
+            request = self._requests[pods[0].info] = tuple(amounts), np.array(list(amounts.values()))
+        return count_fitting(NodeView(self._table).free_of(request[0]), request[1]) * entry.totals.eligible
+
+    def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
+        """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""
+        if self._name_order[0] != self._table.structure:
+            self._name_order = self._table.structure, self._table.name_ranks().argsort()
+        rows = self._name_order[1].compress(room.take(self._name_order[1]))[:count]
+        chosen: list[int] = (rows if count == 1 else rows.repeat(np.minimum(room[rows], count))[:count]).tolist()
+        return chosen
+
+
+def _prefers_first_name(plugin: object) -> bool:
+    return is_shipped(plugin) and "prefers_first_name" in vars(type(plugin))

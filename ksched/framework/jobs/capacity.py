@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
-from itertools import compress
-from operator import le
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -115,6 +113,8 @@ class Capacity:
     def shapes_of(self, pods: list[PodView]) -> list[int]:
         """Return :meth:`shape_of` for the pods of a job, which mostly differ in nothing that it reads."""
         first, shape = pods[0], self.shape_of(pods[0])
+        if len(pods) == 1:
+            return [shape]
         if self.required_labels:
             return list(map(self.shape_of, pods))
         info, labels = first.info, first.labels if "OnePodPerNode" in self._filters else None
@@ -150,9 +150,9 @@ class Capacity:
             self._constraints.append(constraints)
         return shape
 
-    def free(self, *, empty: bool = False) -> Int64Array:
+    def free(self, *, empty: bool = False, rows: list[int] | None = None) -> Int64Array:
         """Return the free amounts now or in an ``empty`` cluster, int64[resources, nodes]."""
-        nodes = NodeView(self.table)
+        nodes = NodeView(self.table, rows)
         if CLAIMED_GPUS not in self.resources:
             return np.array(nodes.allocatable_of(self.resources)) if empty else nodes.free_of(self.resources)
         amount, gpus = (nodes.allocatable, nodes.devices.capacity) if empty else (nodes.free, nodes.devices.milli_free)
@@ -251,9 +251,6 @@ class Capacity:
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False
     ) -> list[int]:
         """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
-        if len(shapes) == 1 and limits is None and self.is_one_pool:
-            request = self.requests[shapes[0]].tolist()
-            return [0] if all(compress(map(le, request, free.ravel().tolist()), request)) else []
         if not shapes or shapes.count(shapes[0]) == len(shapes):
             return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
         left, unused = free.copy(), None if limits is None else limits.copy()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Hashable, Iterable, Mapping, Sequence
+from functools import cached_property
 from itertools import chain, islice
 from math import ceil, isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -47,44 +48,65 @@ class JobPlan:
 
     Attributes:
         now_s: The time in seconds.
-        sizes: The planned size of each job. Change it only through the methods.
     """
 
+    wake_ns: int | None = None
+    repeats = False
+    blocked_priority: int | None = None
+    """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
+    only_starts = 0
+    """The number of policies that promise to change nothing until a waiting job may fit."""
+    given_order: IntArray | None = None
+    blocked: int | None = None
+    """The row at which :meth:`fill` stopped because of head-of-line blocking."""
+    policy: Any = None
+    has_holds = False
+
     def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
-        self.now_s = now / SECOND
-        self.sizes: Int64Array = jobs.gather("size")
-        self.capacity = planner.capacity
-        self.has_domains = planner.has_domains
+        self.now_s, self.capacity, self.has_domains = now / SECOND, planner.capacity, planner.has_domains
         self.changes: dict[int, Change] = {}
         self.assigned: dict[int, Sequence[int]] = {}
         """The nodes given to :meth:`assign_nodes`, by row."""
-        self.size_limits: Int64Array = jobs.gather("limit")
-        if planner.store.stalled and planner.allocates:
-            np.copyto(self.size_limits, self.sizes, where=jobs.stalled)
-        self.reasons: Int64Array = np.zeros(len(jobs), dtype=np.int64)
         self.memories: dict[Hashable, FloatArray] = {}
-        self.wake_ns: int | None = None
-        self.repeats = False
-        self.blocked_priority: int | None = None
-        """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
-        self.only_starts = 0
-        """The number of policies that promise to change nothing until a waiting job may fit."""
-        self.given_order: IntArray | None = None
-        self.blocked: int | None = None
-        """The row at which :meth:`fill` stopped because of head-of-line blocking."""
-        self.policy: Any = None
-        self.free, self._vacated = planner.free()
-        self._needed: Int64Array = jobs.gather("needed")  # the missing pods; 0 where counts by node do not apply
-        self._planner = planner
-        self._jobs = jobs
-        self._now = now
+        self._planner, self._room, self._jobs, self._now = planner, planner.room, jobs, now
+
+    @cached_property
+    def sizes(self) -> Int64Array:
+        """The planned size of each job. Change it only through the methods."""
+        sizes = self._jobs.gather("size")
+        for row, change in self.changes.items():
+            sizes[row] = len(change.placement.rows)
+        return sizes
+
+    @cached_property
+    def size_limits(self) -> Int64Array:
+        """The most pods that each job may be given."""
+        limits = self._jobs.gather("limit")
+        if self._planner.store.stalled and self._planner.allocates:
+            np.copyto(limits, self._jobs.size, where=self._jobs.stalled)
+        return limits
+
+    @cached_property
+    def reasons(self) -> Int64Array:
+        """The number of the reason with which each job is held, or 0."""
+        return np.zeros(len(self._jobs), dtype=np.int64)
+
+    @property
+    def free(self) -> Int64Array:
+        """The free amounts that the plan leaves, int64[resources, nodes]."""
+        return self._room.free()
+
+    def size(self, row: int) -> int:
+        """Return one of the ``sizes``."""
+        change = self.changes.get(row)
+        return self._jobs.record(row).row.size if change is None else len(change.placement.rows)
 
     @property
     def order(self) -> IntArray:
         """The order last given to :meth:`fill`; before that, by priority and submission."""
         if self.given_order is None:
             is_flat = len(self._planner.store.priorities) == 1
-            self.given_order = np.arange(len(self.sizes)) if is_flat else (-self._jobs.priority).argsort(kind="stable")
+            self.given_order = np.arange(len(self._jobs)) if is_flat else (-self._jobs.priority).argsort(kind="stable")
         return self.given_order
 
     @order.setter
@@ -94,6 +116,8 @@ class JobPlan:
     @property
     def waiting(self) -> BoolArray:
         """The jobs with pods that may be started: they are complete and not held."""
+        if not (self.changes or self.has_holds or self._planner.store.stalled):
+            return self._jobs.columns.read("waits", writable=True)
         return self.sizes < np.minimum(self.size_limits, self._jobs.pods)
 
     def placement(self, row: int) -> Placement:
@@ -121,21 +145,26 @@ class JobPlan:
         """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
         if empty:
             return self.capacity.room(self._jobs.shape[row], self.capacity.free(empty=True), True)
-        return self.capacity.room(self._jobs.shape[row], self.free, self._vacated)
+        return self._room.counts(self._jobs.shape.item(row))
 
     def missing(self, rows: Any) -> Any:
         """Return how many pods each job needs in order to start or grow."""
         return np.maximum(self._jobs.min_size[rows] - self.sizes[rows], 1)
 
-    def may_fit(self, rows: IntArray) -> BoolArray:
-        """Rule out jobs by the total and the largest free amounts: a quick necessary condition for :meth:`start`."""
-        return self.capacity.may_fit(self._jobs.shape[rows], self.missing(rows), self.free)
-
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
-        """Refine :meth:`may_fit` node by node, which rules out a backlog that only fragmentation keeps waiting."""
-        needed = self._needed[rows]
-        possible = self._planner.room.may_fit(self._jobs.shape[rows], needed, self.free, self._vacated)
-        return possible if np.count_nonzero(needed) == len(needed) else possible & self.may_fit(rows)
+        """Rule out jobs by the number of their pods that fit: a quick necessary condition for :meth:`start`."""
+        needed = self._jobs.columns.read("needed")[rows]
+        if self.changes:
+            needed = np.minimum(needed, self.missing(rows))
+        if np.count_nonzero(needed) == len(needed):
+            return self._room.totals(self._jobs.shape[rows]) >= needed
+        possible, known = self.may_fit(rows), needed.nonzero()[0]
+        possible[known] = self._room.totals(self._jobs.shape[np.asarray(rows)[known]]) >= needed[known]
+        return possible
+
+    def may_fit(self, rows: IntArray) -> BoolArray:
+        """Rule out jobs by the total and the largest free amounts alone."""
+        return self.capacity.may_fit(self._jobs.shape[rows], self.missing(rows), self.free)
 
     # -- decisions ------------------------------------------------------------------------------------------
 
@@ -153,46 +182,80 @@ class JobPlan:
         jobs, started = self._jobs, list[int]()
         rows = self.given_order = order if order is self.given_order else self._rows(order)
         head_of_line |= self._planner.backfills
+        if head_of_line or preempt or self._planner.preempts_by_priority:
+            return self._fill_in_turn(rows, preempt, head_of_line, count)
+        # Free capacity can only shrink, so that a job which does not fit now is ruled out for good.
+        shapes, needed, total = jobs.shape, jobs.columns.read("needed"), self._room.total
+        if self.changes:
+            needed = np.minimum(needed, self.missing(slice(None)))
+        fits = (self._room.totals(shapes, exact=False) >= needed) & self.waiting
+        rows = rows[fits[rows]] if np.count_nonzero(fits) else _NO_ROWS
+        while len(rows) and len(started) != count:
+            row, rows = rows.item(0), rows[1:]
+            if (least := needed.item(row)) and total(shapes.item(row)) < least:
+                rows = rows[self._room.totals(shapes[rows], exact=False) >= needed[rows]]
+            elif self._start(row, None, None, _NO_ROWS) is None:
+                started.append(row)
+            elif len(rows):
+                rows = rows[self._still_possible(row, rows, False)]
+        return started
+
+    def _fill_in_turn(self, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None) -> list[int]:
+        """Do :meth:`fill` where a job that does not fit may block others or displace them."""
+        jobs, started = self._jobs, list[int]()
         has_stalled = head_of_line and self._planner.store.stalled
         eligible = self.waiting | (jobs.stalled & ~jobs.running) if has_stalled else self.waiting
-        positions = eligible[rows].nonzero()[0]
+        if not len(positions := eligible[rows].nonzero()[0]):
+            return started
         running = self.sizes[rows].nonzero()[0] if preempt else _NO_ROWS
         running_rows, running_at = rows[running], running.tolist()
         while len(positions) and len(started) != count:
             position, positions = positions.item(0), positions[1:]
             row, ahead = rows.item(position), bisect_right(running_at, position)
-            if ahead and running_at[ahead - 1] == position and not self.sizes[row]:
+            if ahead and running_at[ahead - 1] == position and not self.size(row):
                 continue  # it has just been preempted
             victims = self._protected_last(row, running_rows[ahead:][::-1]) if preempt else self.outranked(row)
             if self._start(row, None, None, victims) is None:
                 started.append(row)
-            elif head_of_line and not self.sizes.item(row):
+            elif head_of_line and not self.size(row):
                 self.blocked = row
                 break
             elif not head_of_line and len(positions):
-                may_preempt = positions < running_at[-1] if running_at else False
+                may_preempt = positions < running_at[-1] if running_at and positions[0] < running_at[-1] else False
                 positions = positions[self._still_possible(row, rows[positions], may_preempt)]
         # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
         if started and preempt and not (head_of_line or self.capacity.shares_gpus):
             for row in running_rows[self.sizes[running_rows] == 0].tolist():
-                if not self.sizes[row] and jobs.size[row] >= jobs.min_size[row]:  # a later preemption may let it stay
-                    self.start(row, jobs.size[row], among=np.bincount(jobs.nodes(row), minlength=len(self._vacated)))
+                self._resume_in_place(row)
         return started
+
+    def _resume_in_place(self, row: int) -> None:
+        """Let a victim stay whose nodes a later preemption has freed."""
+        job = self._jobs.record(row)
+        if not self.size(row) and job.row.size >= job.min_size:
+            present = self._planner.store.placement(job)
+            if len(set(present.shapes)) > 1 or self._room.holds(present):
+                self.start(row, job.row.size, among=np.bincount(self._jobs.nodes(row), minlength=self.capacity.table.n))
 
     def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray | bool) -> IntArray:
         """Return the indexes of the later jobs to try after one did not fit, so that a backlog costs no Python."""
-        jobs = self._jobs
+        jobs, kept = self._jobs, None
         if self._planner.preempts_by_priority and self.sizes.any():
             may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
-        if may_preempt is not False and np.count_nonzero(may_preempt):
+        if may_preempt is False or not (preemptors := np.count_nonzero(may_preempt)):
+            kept = self.may_fit_on_nodes(rows).nonzero()[0]
+        elif preemptors < len(rows):
             kept = (self.may_fit(rows) | may_preempt).nonzero()[0]
-        elif not len(kept := self.may_fit_on_nodes(rows).nonzero()[0]):
-            return kept
-        rows = rows[kept]
-        if np.count_nonzero(alike := jobs.shape[rows] == jobs.shape.item(failed)):
-            missing = max(jobs.min_size.item(failed) - self.sizes.item(failed), 1)
-            if self._planner.room.totals(jobs.shape[failed : failed + 1], self.free, self._vacated).item() < missing:
-                kept = kept[~(alike & (jobs.priority[rows] <= jobs.priority[failed]) & (self.missing(rows) >= missing))]
+        rows, kept = (rows, np.arange(len(rows))) if kept is None else (rows[kept], kept)
+        own = jobs.record(failed).row
+        missing = max(own.min_size - self.size(failed), 1)
+        if len(kept) and self._room.total(own.shape) < missing:
+            differs = jobs.shape[rows] != own.shape
+            if missing > 1:
+                differs |= self.missing(rows) < missing
+            if len(self._planner.store.priorities) > 1:
+                differs |= jobs.priority[rows] > own.priority
+            kept = kept[differs]
         return kept
 
     def outranked(self, row: int) -> IntArray:
@@ -253,7 +316,7 @@ class JobPlan:
             limits, size = np.bincount(rows, minlength=table.n), len(rows) if size is None else size
         problem = self._start(row, size, limits, _NO_ROWS)
         if problem is not None:
-            free, job = self.free.copy(), self._jobs.record(row)
+            free, job = self.free, self._jobs.record(row)
             self.capacity.add(free, self.placement(row))
             problem = problem or self.capacity.shortage(job.shapes_at(size or job.min_size), free, limits)
             raise self._impossible(row, problem, "suspend other jobs first, or use plan.start, which returns False")
@@ -264,12 +327,12 @@ class JobPlan:
         ``preemptor`` is the row of a job that they are stopped for; the table ``decisions`` lists them as its victims.
         """
         for row in self._rows(rows).tolist():
-            if self.sizes[row] or self._jobs.stalled[row]:
+            if self.size(row) or self._jobs.stalled[row]:
                 self._set(row, Change(NOWHERE, True, self.policy, None, reason, preemptor))
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
-        rows = self._rows(rows)
+        rows, self.has_holds = self._rows(rows), True
         allowed = np.where(np.asarray(sizes) < self._jobs.min_size[rows], 0, sizes)
         self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
         self.reasons[rows[allowed == 0]] = self._planner.reasons.id((self.policy.name, reason)) + 1
@@ -284,9 +347,7 @@ class JobPlan:
             labels: Pairs of key and value by the uid of the pod. They replace earlier ones.
         """
         by_pod = {uid: tuple(sorted(set(pairs))) for uid, pairs in labels.items()}
-        store, job = self._planner.store, self._jobs.record(row)
-        store.require_labels(job, by_pod, self._now)
-        self._needed[row] = store.columns["needed"][job.slot] and self.missing(row)
+        self._planner.store.require_labels(self._jobs.record(row), by_pod, self._now)
         vars(self._jobs).pop("shape", None)  # the column is gathered again on its next use
 
     def assign_nodes(self, row: int, nodes: Sequence[int]) -> None:
@@ -324,11 +385,8 @@ class JobPlan:
 
     def memory(self, name: str, initial: float = 0.0) -> FloatArray:
         """Return a writable column of the policy's own, float64[jobs], whose values follow the jobs between calls."""
-        key, store = (self.policy.name, name), self._planner.store
-        if key not in store.memory:
-            store.memory[key] = (np.full(len(store.state), float(initial)), initial)
-        if key not in self.memories:
-            self.memories[key] = store.memory[key][0][self._jobs.slots]
+        if (key := (self.policy.name, name)) not in self.memories:
+            self.memories[key] = self._jobs.columns.read_own(key, initial)
         return self.memories[key]
 
     def warn(self, message: str) -> None:
@@ -341,56 +399,69 @@ class JobPlan:
         self, row: int, size: int | None, among: npt.ArrayLike | None, victims: IntArray, is_assigned: bool = False
     ) -> str | None:
         """Plan a job and return None, or return why not: "" for lack of capacity."""
-        if among is None and (assigned := self.assigned.get(row)) and size in (None, len(assigned)):
-            counts = np.bincount(assigned, minlength=len(self._vacated))
+        if self.assigned and among is None and (assigned := self.assigned.get(row)) and size in (None, len(assigned)):
+            counts = np.bincount(assigned, minlength=self.capacity.table.n)
             if self._start(row, len(assigned), counts, _NO_ROWS, True) is None:
                 return None
-        job, limit = self._jobs.record(row), self.size_limits.item(row)
+        job, planned = self._jobs.record(row), self.size(row)
+        limit = self.size_limits.item(row) if self.has_holds or job.row.stalled else job.row.limit
         if limit < job.min_size:
             return "it is held, stalled or incomplete: see plan.waiting"
         if size is None:
-            most = max(min(len(job.shapes), limit), self.sizes.item(row))
-            least = min(max(job.min_size, self.sizes.item(row) + (among is None)), most)
-        elif size == int(size) and job.min_size <= size <= self._jobs.max_size[row]:
+            most = max(min(len(job.shapes), limit), planned)
+            least = min(max(job.min_size, planned + (among is None)), most)
+        elif size == int(size) and job.min_size <= size <= job.row.max_size:
             least = most = int(size)
         else:
-            raise self._impossible(row, f"size {size} is not in its range {job.min_size} to {self._jobs.max_size[row]}")
+            raise self._impossible(row, f"size {size} is not in its range {job.min_size} to {job.row.max_size}")
         if least > limit:
             return f"it is held at {limit} pods"
         has_history = job.nodes or job.start or job.has_stalled or row in self.changes
-        if among is None and not (has_history or self._planner.has_domains):
+        if among is None and not (has_history or self.has_domains):
             # The common case: a waiting job either fits on the free capacity or not.
             shapes = job.shapes_at(most)
-            rows = self._planner.room.fit(shapes, least, self.free, self._vacated)
-            if len(rows) >= least:
+            if len(rows := self._room.fit(shapes, least)) >= least:
                 self._set(row, Change(Placement(rows, shapes[: len(rows)]), False, self.policy))
                 return None
-            if not len(victims):
-                return ""
+            return self._search(row, least, most, None, victims, NOWHERE, True, False) if len(victims) else ""
         limits = None if among is None else self._node_limits(np.asarray(among), most)
-        if least == most == self.sizes[row] and row not in self.changes and self._is_within(row, limits):
+        if least == most == planned and row not in self.changes and self._is_within(row, limits):
             return None
-        free, vacated = self.free.copy(), self._vacated.copy()
-        self.capacity.add(free, self.placement(row))
-        present = self._planner.store.placement(job)
-        kept = present if self._can_stay(row, present, most, limits, free) else NOWHERE
-        self.capacity.add(free, kept, -1)
-        if kept is not present:
-            vacated[[node for node in present.rows if node >= 0]] = True
-        stopped = (other for other, change in self.changes.items() if change.stops and other != row)
-        least, record = least - len(kept.rows), self._jobs.record
-        chosen_fit = None if is_assigned else self._planner.chosen_fit(job, least, kept.rows)
+        room, before, present = self._room, self.placement(row), self._planner.store.placement(job)
+        room.add(before)
+        kept = present if self._can_stay(row, present, most, limits) else NOWHERE
+        room.add(before, -1)
+        return self._search(row, least, most, limits, victims, kept, kept is present, is_assigned)
+
+    def _search(
+        self,
+        row: int,
+        least: int,
+        most: int,
+        limits: Int64Array | None,
+        victims: IntArray,
+        kept: Placement,
+        stays: bool,
+        is_assigned: bool,
+    ) -> str | None:
+        """Plan a job whose ``kept`` pods go on running. Unless it ``stays``, its present pods stop."""
+        room, job, before, least = self._room, self._jobs.record(row), self.placement(row), least - len(kept.rows)
+        stopped = (self._jobs.record(other) for other, change in self.changes.items() if change.stops and other != row)
+        chosen_fit = self._planner.chosen_fit(job, least, kept.rows) if self.has_domains and not is_assigned else None
+        room.add(before)
+        room.add(kept, -1)
+        vacated = () if stays else room.vacate(self._planner.store.placement(job).rows)
         found = self._planner.place(
             job,
-            NodeSearch(self.capacity, job.shapes_at(most)[len(kept.rows) :], least, free, vacated, chosen_fit),
+            NodeSearch(self.capacity, room, job.shapes_at(most)[len(kept.rows) :], least, chosen_fit),
             None if limits is None else limits - np.bincount(np.array(kept.rows, dtype=int), minlength=len(limits)),
-            chain(map(record, stopped), [] if kept is present else [job]),
-            (
-                (each, record(each), self.placement(each))
-                for each in victims.tolist()
-                if each != row and self.sizes[each]
-            ),
+            stopped if stays else chain(stopped, [job]),
+            lambda: ((each, pods) for each in victims.tolist() if each != row and (pods := self.placement(each)).rows),
         )
+        if vacated:
+            room.vacate(vacated, undo=True)
+        room.add(kept)
+        room.add(before, -1)
         if isinstance(found, str):
             return found
         nodes, evicted = found
@@ -398,8 +469,8 @@ class JobPlan:
             self._set(other, Change(NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
         rows = kept.rows + nodes
         if chosen_fit:
-            limits = np.bincount(np.array([node for node in rows if node >= 0], dtype=int), minlength=len(vacated))
-        self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), kept is not present, self.policy, limits))
+            limits = np.bincount(np.array([node for node in rows if node >= 0], dtype=int), minlength=len(room.states))
+        self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), not stays, self.policy, limits))
         if not nodes:
             del self.changes[row]
         return None
@@ -407,30 +478,23 @@ class JobPlan:
     def _is_within(self, row: int, limits: Int64Array | None) -> bool:
         return limits is None or bool((np.bincount(self._jobs.nodes(row), minlength=len(limits)) <= limits).all())
 
-    def _can_stay(self, row: int, present: Placement, size: int, limits: Int64Array | None, free: Int64Array) -> bool:
+    def _can_stay(self, row: int, present: Placement, size: int, limits: Int64Array | None) -> bool:
         """Test whether a job's pods can keep running. An elastic job restarts to change its size."""
         count = len(present.rows)
         if not count:
             return True
         if size < count or size > max(count, self._jobs.pods[row]) or (limits is not None and -1 in present.rows):
             return False
-        if not self._is_within(row, limits):
-            return False
-        if row not in self.changes:
-            return True
-        left = free.copy()
-        self.capacity.add(left, present, -1)
-        return bool(((left >= 0) | (left == free)).all())
+        return self._is_within(row, limits) and (row not in self.changes or self._room.holds(present))
 
     def _set(self, row: int, change: Change) -> None:
-        if self.sizes.item(row):
-            before = self.placement(row)
-            self.capacity.add(self.free, before)
-            self._vacated[[node for node in before.rows if node >= 0]] |= change.stops
-        self.capacity.add(self.free, change.placement, -1)
-        self.sizes[row] = size = len(change.placement.rows)
-        if self._needed.item(row):
-            self._needed[row] = max(self._jobs.record(row).min_size - size, 1)
+        if self.size(row):
+            self._room.add(before := self.placement(row))
+            if change.stops:
+                self._room.vacate(before.rows)
+        self._room.add(change.placement, -1)
+        if (sizes := self.__dict__.get("sizes")) is not None:
+            sizes[row] = len(change.placement.rows)
         self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
         self.changes[row] = change
 
@@ -443,7 +507,7 @@ class JobPlan:
         array = rows if type(rows) is np.ndarray and rows.ndim else np.atleast_1d(rows)
         if not array.size:
             return _NO_ROWS
-        if array.dtype.kind == "b" and array.shape == self.sizes.shape:
+        if array.dtype.kind == "b" and array.shape == (len(self._jobs),):
             return array.nonzero()[0]
         if array.dtype.kind not in "iu" or array.ndim > 1 or array.item(array.argmin()) < 0:
             raise ValueError(

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Sequence
-from itertools import tee
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -89,9 +88,10 @@ class Planner:
         """Call the policies, unless there are no jobs."""
         self._now = now
         self.store.sync(now)
+        self.reset_room()
         jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
         plan = JobPlan(self, jobs, now)
-        for policy in (self.policies if nodes.n else self._admitting) if len(jobs.slots) else ():
+        for policy in (self.policies if nodes.n else self._admitting) if self.store.listed else ():
             plan.policy = policy
             sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
             if sizes is not None:
@@ -101,7 +101,7 @@ class Planner:
         if plan.policy is self._topology is self.policies[-1]:
             plan.fill(plan.order)
         for key, values in plan.memories.items():
-            self.store.memory[key][0][jobs.slots] = values
+            self.store.columns.write_own(key, values)
         return plan, jobs
 
     def warn(self, message: str) -> None:
@@ -109,18 +109,17 @@ class Planner:
         if len(self.warnings) < _MAX_WARNINGS:
             self.warnings[message] = None
 
-    def free(self) -> tuple[Int64Array, BoolArray]:
-        """Return the capacity left once earlier plans are carried out, and the nodes that pods are leaving."""
-        self.room.prune(len(self.store.ids))
-        capacity, free, vacated = self.capacity, self.capacity.free(), np.zeros(self.capacity.table.n, dtype=np.bool_)
+    def reset_room(self) -> None:
+        """Bring ``room`` to the capacity that is left once earlier plans are carried out."""
+        capacity, room = self.capacity, self.room
+        room.reset(len(self.store.listed))
         if self.leaving:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
-            capacity.add(free, left := capacity.placement(nodes, list(shapes)))
-            vacated[[row for row in left.rows if row >= 0]] = True
-        if self.starting and (starts := [job.start for job in self.starting if job.start is not None]):
-            names = [node for start in starts for node in start.nodes]
-            capacity.add(free, capacity.placement(names, [shape for start in starts for shape in start.shapes]), -1)
-        return free, vacated
+            room.add(left := capacity.placement(nodes, list(shapes)))
+            room.vacate(left.rows)
+        for job in self.starting:
+            if job.start is not None:
+                room.add(capacity.placement(job.start.nodes, job.start.shapes), -1)
 
     def domains(self, job: Job) -> Sequence[BoolArray | None]:
         """Return the sets of nodes within one of which a job has to run; None stands for all nodes."""
@@ -146,7 +145,12 @@ class Planner:
         return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []
 
     def place(
-        self, job: Job, search: NodeSearch, limits: Int64Array | None, stopped: Iterable[Job], victims: Iterable[Victim]
+        self,
+        job: Job,
+        search: NodeSearch,
+        limits: Int64Array | None,
+        stopped: Iterable[Job],
+        victims: Callable[[], Iterable[Victim]],
     ) -> tuple[list[int], list[int]] | str:
         """Find nodes for some of a job's pods, and the victims that this takes.
 
@@ -156,22 +160,21 @@ class Planner:
         Returns:
             Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
         """
-        problem, domains, (_, shapes, least, _, vacated, chosen_fit) = "", self.domains(job), search
+        problem, domains, (_, room, shapes, least, chosen_fit) = "", self.domains(job), search
         while True:
-            victims, offered = tee(victims)
             most = len(shapes) if limits is None else limits
-            rows, evicted = search.run([limits if nodes is None else nodes * most for nodes in domains], offered)
+            rows, evicted = search.run([limits if nodes is None else nodes * most for nodes in domains], victims())
             if len(rows) < least:
                 return problem
-            rejected = {}
-            if rows and (evicted or limits is not None or chosen_fit or (job.has_stalled and vacated[rows].any())):
-                stopped = list(stopped)
+            rejected, may_be_blocked = {}, job.has_stalled and not room.vacated.isdisjoint(rows)
+            if rows and (evicted or limits is not None or chosen_fit or may_be_blocked):
+                stopped, listed = list(stopped), self.store.listed
                 own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
-                rejected = self._rejections(job, shapes[0], own, [*stopped, *(victim for _, victim, _ in evicted)])
+                rejected = self._rejections(job, shapes[0], own, [*stopped, *(listed[row] for row, _ in evicted)])
             if not rejected:
-                return rows, [row for row, _, _ in evicted]
+                return rows, [row for row, _ in evicted]
             problem = next(iter(rejected.values()))
-            limits = np.full(len(vacated), len(shapes)) if limits is None else limits.copy()
+            limits = np.full(len(room.states), len(shapes)) if limits is None else limits.copy()
             limits[list(rejected)] = 0
 
     def _rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:

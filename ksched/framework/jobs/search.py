@@ -8,12 +8,13 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import NOWHERE, Capacity, Placement, tightest_nodes
+from ksched.framework.jobs.capacity import MANY, NOWHERE, Capacity, Placement
 from ksched.framework.jobs.node_request import Fit
-from ksched.framework.jobs.store import Job
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.framework.jobs.room import Room, State
+from ksched.tables.arrays import Int64Array
 
-Victim = tuple[int, Job, Placement]
+Victim = tuple[int, Placement]
+"""The row of a job, and where its pods are."""
 _Release = Callable[[Placement, int], int]
 """Frees the capacity of some pods (sign 1) or takes it back (-1), and returns how many new pods fit then."""
 
@@ -22,50 +23,67 @@ class NodeSearch(NamedTuple):
     """Pods of which at ``least`` so many need nodes. A topology policy's ``chosen_fit`` replaces ``capacity.fit``."""
 
     capacity: Capacity
+    room: Room
     shapes: list[int]
     least: int
-    free: Int64Array
-    vacated: BoolArray
     chosen_fit: Fit | None
 
     def run(self, options: list[Int64Array | None], victims: Iterable[Victim]) -> tuple[list[int], list[Victim]]:
         """Return node rows within the best of some ``options`` for their limits, and the victims that this takes."""
-        capacity, shapes, least, free, vacated, chosen_fit = self
-        left, fit_pods = free.copy(), chosen_fit or capacity.fit
+        _, room, shapes, least, chosen_fit = self
+        if chosen_fit or len(options) != 1 or len(set(shapes)) != 1:  # counts do not tell whether the pods fit
+            return self._by_fitting(options, victims)
+        counts, limits = room.counts(shapes[0]), options[0]
+        if limits is not None:
+            counts = np.minimum(counts, limits := np.maximum(limits, 0))
+        total = room.total(shapes[0]) if limits is None else int(counts.sum())
+        if total >= least:
+            return room.fit(shapes, least, limits), []
+        if not (evicted := _choose(victims, least, self._running_count(counts, total, limits))):
+            return [], []
+        vacated = room.vacate([node for _, pods in evicted for node in pods.rows])
+        for _, pods in evicted:
+            room.add(pods)
+        rows = room.fit(shapes, least, limits)
+        for _, pods in evicted:
+            room.add(pods, -1)
+        room.vacate(vacated, undo=True)
+        return rows, evicted
+
+    def _by_fitting(
+        self, options: list[Int64Array | None], victims: Iterable[Victim]
+    ) -> tuple[list[int], list[Victim]]:
+        capacity, room, shapes, least, chosen_fit = self
+        free, left, vacated, fit_pods = room.free(), room.free(), room.vacated_mask(), chosen_fit or capacity.fit
 
         def fit(pods: Placement, sign: int = 1) -> list[int]:
             capacity.add(left, pods, sign)
             changed = vacated | (left[0] > free[0])
             return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
 
-        if chosen_fit or len(options) != 1 or len(set(shapes)) != 1:  # counts do not tell whether the pods fit
-            if len(rows := fit(NOWHERE)) >= least:
-                return rows, []
-            evicted = _choose(victims, least, lambda pods, sign: len(fit(pods, sign)))
-        else:
-            most = capacity.most(shapes[0], options[0])
-            room = np.minimum(capacity.room(shapes[0], free, vacated), most)
-            if (total := int(np.add.reduce(room))) >= least:
-                return tightest_nodes(room, None, len(shapes)), []
-            evicted = _choose(victims, least, self._running_count(room, total, most))
-            for _, _, pods in evicted:
-                capacity.add(left, pods)
+        if len(rows := fit(NOWHERE)) >= least:
+            return rows, []
+        evicted = _choose(victims, least, lambda pods, sign: len(fit(pods, sign)))
         return (fit(NOWHERE) if evicted else []), evicted
 
-    def _running_count(self, room: Int64Array, total: int, most: Int64Array) -> _Release:
-        """Keep the ``total`` of ``room`` as a cumulative sum, so that a victim costs only as much as it has pods."""
-        requests, free, request = self.capacity.requests, self.free, self.capacity.requests[self.shapes[0]]
-        requested = itemgetter(0, *request.nonzero()[0].tolist())  # always a tuple; the first resource counts pods
-        needs, nodes = requested(request.tolist()), dict[int, tuple[list[int], int]]()
+    def _running_count(self, counts: Int64Array, total: int, limits: Int64Array | None) -> _Release:
+        """Keep the ``total`` of ``counts`` as a cumulative sum, so that a victim costs only as much as it has pods."""
+        states, step, shape = self.room.states, self.room.step, self.shapes[0]
+        requested = itemgetter(0, *[at for at, amount in enumerate(step(shape)) if amount])  # 0 counts pods
+        needs, nodes = requested(step(shape)), dict[int, tuple[State, int]]()
+        eligible, most = self.capacity.eligible(shape).item, 1 if shape in self.capacity.apart else MANY
 
         def release(pods: Placement, sign: int) -> int:
             nonlocal total
-            for node, shape in zip(*pods, strict=True):
-                if node >= 0 and (limit := most.item(node)):
-                    left, before = nodes.get(node) or (free[:, node].tolist(), room.item(node))
-                    left, count = list(map(add if sign > 0 else sub, left, requests[shape].tolist())), room.item(node)
-                    if left[0] > free.item(0, node):  # on a node without victims, single GPU devices count too
-                        count = max(min(limit, *map(floordiv, requested(left), needs)), 0)
+            for node, other in zip(*pods, strict=True):
+                if node >= 0 and eligible(node):
+                    left, before = nodes.get(node) or (states[node], counts.item(node))
+                    left = tuple(map(add if sign > 0 else sub, left, step(other)))
+                    if left[0] > states[node][0]:
+                        count = min(most, *map(floordiv, requested(left), needs))
+                        count = max(count if limits is None else min(count, limits.item(node)), 0)
+                    else:  # on a node without victims, single GPU devices count too
+                        count = counts.item(node)
                     nodes[node], total = (left, count), total + count - before
             return total
 
@@ -76,11 +94,11 @@ def _choose(victims: Iterable[Victim], least: int, release: _Release) -> list[Vi
     """Take victims in order until the pods fit, then reprieve those that are not needed."""
     taken: list[Victim] = []
     for last in victims:
-        if release(last[2], 1) >= least:
+        if release(last[1], 1) >= least:
             needed = [last]
             for victim in reversed(taken):
-                if release(victim[2], -1) < least:
-                    release(victim[2], 1)
+                if release(victim[1], -1) < least:
+                    release(victim[1], 1)
                     needed.append(victim)
             return needed[::-1]
         taken.append(last)

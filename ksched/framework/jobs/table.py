@@ -9,8 +9,9 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import CLAIMED_GPUS
+from ksched.framework.jobs.columns import TEXT_COLUMNS
 from ksched.framework.jobs.completed import CompletedJobs
-from ksched.framework.jobs.store import TEXT_COLUMNS, Job, JobStore, Successor
+from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
 from ksched.tables import WHOLE, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
@@ -28,13 +29,17 @@ class _Column:
         self.__doc__, self._source = source if isinstance(source, str) else source.__doc__, source
 
     def __set_name__(self, owner: type, name: str) -> None:
-        self._name = name
+        self._name, self._is_stored = name, isinstance(self._source, str) and name not in _DERIVED
 
     def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
         if jobs is None:
             return self
-        values = jobs.__dict__[self._name] = self._source(jobs) if callable(self._source) else jobs.gather(self._name)
-        values.setflags(write=False)
+        if self._is_stored:
+            values = jobs.columns.read(self._name)
+        else:
+            values = self._source(jobs) if callable(self._source) else jobs.gather(self._name)
+            values.setflags(write=False)
+        jobs.__dict__[self._name] = values
         return values
 
 
@@ -69,26 +74,27 @@ class JobTable:
     def __init__(self, store: JobStore, now: int) -> None:
         self._store = store
         self._now = now
-        self._changed, store.changed = store.changed, set()
-        self.slots = store.slots()
+        self._jobs, self.columns = store.listed, store.columns
+        self.changed_jobs, store.changed = store.changed, {}
 
     def __len__(self) -> int:
-        return len(self.slots)
+        return len(self._jobs)
 
     def gather(self, name: str) -> AnyArray:
         """Return a writable copy of a stored column."""
-        columns, slots = self._store.columns, self.slots
+        read = self.columns.read
         if name not in _DERIVED:
-            return columns[name][slots]
+            return read(name, writable=True)
         if name in TEXT_COLUMNS:
             names, codes = self.groups(name)
             return np.array(names, dtype=np.str_)[codes]
-        elapsed = (self._now - columns["since"][slots]) / SECOND
-        return np.asarray(columns[name][slots] + columns[f"{name}_rate"][slots] * elapsed)
+        values: FloatArray = read(name) + read(f"{name}_rate") * ((self._now - read("since")) / SECOND)
+        return values
 
     def record(self, row: Any) -> Job:
         """Return the scheduler's own record of a job, which is not part of the plugin contract."""
-        return self._store.by_slot[self.slots.item(row)]
+        job: Job = self._jobs[row]
+        return job
 
     @_Column
     def name(self) -> StrArray:
@@ -103,7 +109,7 @@ class JobTable:
     @_Column
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
-        estimates = self.gather("estimate_s")
+        estimates = self.columns.read("estimate_s")
         if np.count_nonzero(is_unknown := np.isinf(estimates)):
             estimates = np.where(is_unknown, self.requested_s, estimates)
             if np.count_nonzero(np.isinf(estimates)):
@@ -125,7 +131,7 @@ class JobTable:
     @_Column
     def changed(self) -> IntArray:
         """The rows that are new, or whose pods or placement changed, since the last call."""
-        return self.rows_of(sorted(self._changed))
+        return self.rows_of(sorted([job.id for job in self.changed_jobs]))
 
     @property
     def completed(self) -> CompletedJobs:
@@ -151,7 +157,7 @@ class JobTable:
 
     def groups(self, column: str) -> tuple[list[str], Int64Array]:
         """Return all values that a text column has had, and each job's index into them, for ``np.bincount``."""
-        return list(self._store.texts[column]), self._store.fixed[column][self.slots]
+        return list(self._store.texts[column]), self.columns.read(column, writable=True)
 
     def pod(self, row: int) -> PodView:
         """Return a job's first pod, for its labels and spec."""

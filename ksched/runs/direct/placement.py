@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from itertools import groupby, takewhile
+from itertools import groupby
 from operator import attrgetter
 from typing import Any, NamedTuple
+
+import numpy as np
 
 from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Considered
@@ -124,8 +126,7 @@ class Placement(Dispatcher):
         uncounted: list[PodRow] = []  # placed without a Decision, since only their number is recorded
         is_complete, self._has_enqueued = True, False  # a plugin that lists the queue has the other pods enqueued
         while new and is_complete:
-            count = 1 if new[0].gang is None else self._size_of_next_gang()
-            is_complete = count > 0 and self._place(count, placed, uncounted)
+            is_complete = self._place_next(placed, uncounted)
         if uncounted:
             self._recorder.count_bindings(len(uncounted))
             self._recorder.pods.placed(uncounted)
@@ -152,26 +153,29 @@ class Placement(Dispatcher):
                 rows.sort(key=lambda row: ranks[row.node_name])
         self._rows.start(rows)
 
-    def _size_of_next_gang(self) -> int:
-        """Count the pods of the gang at the head of the new pods; 0 if it does not qualify."""
-        first, new = self._new[0], self._new
-        pods: list[PodView] = list(takewhile(lambda pod: pod.gang == first.gang and pod.info is first.info, new))
-        route, gangs = self._route(first), self._scheduler.objects.gangs
-        if route is None or route.choice is None or not route.takes_gangs or len(pods) < first.gang_min:
-            return 0
-        if gangs.bound(first) or len(gangs.pending(first)) != len(pods) or not route.choice.all_fit(pods):
-            return 0
-        return len(pods)
-
-    def _place(self, count: int, placed: _Placed, uncounted: list[PodRow]) -> bool:
-        """Place the next pod, or the ``count`` pods of a gang. Return whether others may follow without the queue."""
-        table, new = self._table, self._new
-        route = self._routes.get(new[0].info) or self._route(new[0])
+    def _place_next(self, placed: _Placed, uncounted: list[PodRow]) -> bool:
+        """Place the next pod, or the pods of the next gang. Return whether others may follow without the queue."""
+        table, new, first = self._table, self._new, self._new[0]
+        route, pods, room = self._routes.get(first.info) or self._route(first), [first], None
         assert route is not None
         choice = route.choice if route.is_direct else None
         needs_decision = route.reserves or len(self._scheduler.on_decision) > 1
+        fills = choice is not None and choice.fills_in_order and not needs_decision
+        if first.gang is not None:
+            pods, gangs = self._leading_gang(), self._scheduler.objects.gangs
+            is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
+            room = route.choice.room(pods) if route.choice is not None and route.takes_gangs and is_whole else None
+            if room is None or np.add.reduce(room) < len(pods):
+                return False
+        elif choice is not None and fills:
+            room = choice.room(pods)
+        if choice is not None and fills and room is not None and (rows := choice.rows_in_order(room, len(pods))):
+            table.add_pods(pods, rows)
+            placed += [(new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
+            uncounted += pods
+            return True
         may_follow = True
-        for _ in range(count):
+        for _ in pods:
             pod = new.popleft()
             row = None if choice is None else choice.row(pod, self._scheduler.first_cycle)
             if row is None or needs_decision:
@@ -180,7 +184,15 @@ class Placement(Dispatcher):
                 table.add_pod(pod, node := table.node_names[row])
                 placed.append((pod, node, _NO_ANNOTATIONS))
                 uncounted.append(pod)
-        return may_follow or count > 1
+        return may_follow or len(pods) > 1
+
+    def _leading_gang(self) -> list[PodRow]:
+        pods, first = [], self._new[0]
+        for pod in self._new:
+            if pod.info is not first.info or pod.gang != first.gang:
+                break
+            pods.append(pod)
+        return pods
 
     def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
         """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known. Return as :meth:`_place`."""

@@ -22,6 +22,8 @@ class FirstFit:
     """
 
     name = "FirstFit"
+    prefers_first_name = True
+    """Lets the direct path choose without calling :meth:`score`, if this is the only Score plugin."""
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""

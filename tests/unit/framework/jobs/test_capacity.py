@@ -51,21 +51,38 @@ def test_kept_counts_follow_pods_and_nodes(seed, shares_gpus):
             table.remove_pod(placed.pop(rng.randrange(len(placed))))
         elif place(capacity, new := random_pod(f"p{step}", rng, shares_gpus=shares_gpus), rng) is not None:
             placed.append(new.uid)
-        room.prune(100)
-        free, vacated = capacity.free(), np.array([rng.random() < 0.2 for _ in range(table.n)])
-        shapes = rng.choices(range(len(capacity.examples)), k=5)
-        expected = [capacity.room(shape, free, vacated).sum() for shape in shapes]
-        assert room.totals(np.array(shapes), free, vacated).tolist() == expected
-        assert room.fit(shapes[:1] * 3, 1, free, vacated) == capacity.fit(shapes[:1] * 3, free, None, vacated)
+        room.reset(100)
+        free, shapes = capacity.free(), rng.choices(range(len(capacity.examples)), k=5)
+        for _ in range(3):  # the changes of a plan
+            vacated = room.vacated_mask()
+            expected = [capacity.room(shape, free, vacated).sum() for shape in shapes]
+            assert room.totals(np.array(shapes)).tolist() == expected
+            assert room.fit(shapes[:1] * 3, 1) == capacity.fit(shapes[:1] * 3, free, None, vacated)
+            assert room.free().tolist() == free.tolist()
+            pods, sign = Placement(rng.choices(range(table.n), k=2), shapes[:2]), rng.choice([1, -1])
+            room.add(pods, sign)
+            capacity.add(free, pods, sign)
+            room.vacate(row for row in range(table.n) if rng.random() < 0.1)
+
+
+def test_counts_stay_right_when_the_nodes_have_been_in_many_states():
+    capacity = cluster(Random(0))
+    room, shapes = Room(capacity), [capacity.shape_of(pod(f"p{cpu}", cpu=f"{cpu}m")) for cpu in (7, 900)]
+    room.reset(2)
+    free = capacity.free()
+    for number in range(600):
+        room.add(pods := Placement([number % 6], shapes[:1]), -1)
+        capacity.add(free, pods, -1)
+        assert room.totals(np.array(shapes)).tolist() == [capacity.room(shape, free).sum() for shape in shapes]
 
 
 def test_shapes_that_no_longer_wait_are_not_kept():
     capacity = cluster(Random(0))
-    room, vacated = Room(capacity), np.zeros(capacity.table.n, dtype=bool)
+    room = Room(capacity)
     for number in range(1, 200):
         shape = capacity.shape_of(pod(f"p{number}", cpu=f"{number}m"))
-        room.prune(1)
-        room.totals(np.array([shape]), capacity.free(), vacated)
+        room.reset(1)
+        room.total(shape)
         assert 0 < len(room._shapes) < 20
 
 
@@ -80,12 +97,13 @@ def test_cumulative_sums_choose_the_victims_that_repeated_fitting_does(shares_gp
                 random_pod(f"p{number}-{index}", rng, shares_gpus=shares_gpus) for index in range(rng.randint(1, 2))
             ]
             found = [(row, capacity.shape_of(each)) for each in pods if (row := place(capacity, each, rng)) is not None]
-            victims.append((number, None, Placement([row for row, _ in found], [shape for _, shape in found])))
+            victims.append((number, Placement([row for row, _ in found], [shape for _, shape in found])))
         for _ in range(5):
             shapes = [capacity.shape_of(random_pod("new", rng, shares_gpus=shares_gpus))] * rng.randint(1, 4)
-            vacated = np.array([rng.random() < 0.2 for _ in range(capacity.table.n)])
-            limits = rng.choice([None, np.array([rng.randint(-1, 2) for _ in vacated])])
-            search = NodeSearch(capacity, shapes, rng.randint(1, len(shapes)), capacity.free(), vacated, None)
+            (room := Room(capacity)).reset(20)
+            room.vacate(row for row in range(capacity.table.n) if rng.random() < 0.2)
+            limits = rng.choice([None, np.array([rng.randint(-1, 2) for _ in range(capacity.table.n)])])
+            search = NodeSearch(capacity, room, shapes, rng.randint(1, len(shapes)), None)
             rows, evicted = search.run([limits], victims)
             assert (rows, evicted) == search._replace(chosen_fit=capacity.fit).run([limits], victims)
             reprieves += bool(evicted) and len(evicted) <= evicted[-1][0]

@@ -1,0 +1,28 @@
+"""The methods that ``NodeTable`` had in ksched 0.4.0 for pods that it did not list."""
+
+from __future__ import annotations
+
+from ksched._compat.deprecation import added_to, warn
+from ksched.tables.node_table import NodeTable
+from ksched.tables.pod_view import SpecInfo
+
+
+@added_to(NodeTable)
+class _NodeTable(NodeTable):
+    def allocate(self, row: int, info: SpecInfo) -> tuple[int, ...]:
+        """Count the resources of a pod on a node without listing the pod, and return its devices."""
+        warn("tables.NodeTable.allocate", "NodeTable.add_pod")
+        devices = () if info.gpu is None else self.devices.fullest_fitting(row, info.gpu)
+        _hold(self, row, info, devices, 1)
+        return devices
+
+    def release(self, row: int, info: SpecInfo, devices: tuple[int, ...]) -> None:
+        """Undo :meth:`allocate`."""
+        warn("tables.NodeTable.release", "NodeTable.remove_pod")
+        _hold(self, row, info, devices, -1)
+
+
+def _hold(table: NodeTable, row: int, info: SpecInfo, devices: tuple[int, ...], sign: int) -> None:
+    table._hold_resources((row,), info, sign)
+    table.devices.hold(row, info.gpu, devices, sign)
+    table._usage.touch(row)

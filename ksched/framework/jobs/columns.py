@@ -1,0 +1,117 @@
+"""The storage of the job table: one contiguous array for each column that has been read, in order of submission."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections.abc import Hashable
+from math import inf
+from typing import Any
+
+import numpy as np
+
+from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.tables import PodView
+from ksched.tables.arrays import AnyArray
+
+TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
+FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
+FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
+"""The type codes of the columns that a job is submitted with."""
+_CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since"), "q")
+_CHANGING |= dict.fromkeys(("admitted", "needed", "reported"), "q")
+_CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
+_CHANGING |= dict.fromkeys(("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate"), "d")
+_DTYPES: dict[str, np.dtype[Any]] = {"q": np.dtype(np.int64), "d": np.dtype(np.float64), "b": np.dtype(np.bool_)}
+
+
+class Row:
+    """A job's values, by the names of their columns. ``ran_s``, ``service`` and ``done_s`` hold at the time ``since``.
+
+    ``needed`` counts the pods that it takes to start, and is 0 where counts by node do not tell whether they fit.
+    ``reported`` is the number of the reason with which it was last reported as waiting, or -1.
+    """
+
+    shape = size = min_size = pods = max_size = limit = since = admitted = needed = 0
+    ran_s = service = done_s = ran_s_rate = service_rate = done_s_rate = 0.0
+    waits = stalled = elastic = False
+    user = tenant = queue = owner = model = 0
+    reported = -1
+    is_listed = False
+    remembered: dict[Hashable, float] | None = None
+    """Its values in the policies' own columns, while it is not listed."""
+
+    def __init__(self, number: int, template: PodView, submit_s: float) -> None:
+        self.id, self.priority, self.submit_s, self._template = number, template.info.priority, submit_s, template
+
+    @property
+    def deadline_s(self) -> float:
+        return inf if (time := self._template.deadline_s) is None else time
+
+    @property
+    def estimate_s(self) -> float:
+        time = self._template.estimated_run_s if ESTIMATED_RUN in self._template.annotations else None
+        return inf if time is None else time
+
+    @property
+    def requested_s(self) -> float:
+        return inf if (time := self._template.requested_run_s) is None else time
+
+
+class Columns:
+    """The listed rows by ascending ``ids``. A column is kept current from the time that it is first read."""
+
+    def __init__(self) -> None:
+        self.ids = array("q")
+        self._rows: list[Row] = []
+        self._arrays: dict[str, array[Any]] = {"id": self.ids}
+        self._changing: list[tuple[str, array[Any]]] = []
+        self._own: dict[Hashable, tuple[array[float], float]] = {}
+        """The policies' own columns, with their initial values."""
+
+    def read(self, name: str, *, writable: bool = False) -> AnyArray:
+        """Copy a column, so that a policy may keep it."""
+        if (column := self._arrays.get(name)) is None:
+            code = FIXED.get(name) or _CHANGING[name]
+            column = self._arrays[name] = array(code, [getattr(row, name) for row in self._rows])
+            if name in _CHANGING:
+                self._changing.append((name, column))
+        return np.frombuffer(column[:] if writable else column.tobytes(), _DTYPES[column.typecode])
+
+    def read_own(self, key: Hashable, initial: float) -> AnyArray:
+        """Copy a policy's own column, which is created if it is new."""
+        if key not in self._own:
+            self._own[key] = array("d", [initial]) * len(self.ids), initial
+        return np.frombuffer(self._own[key][0][:])
+
+    def write_own(self, key: Hashable, values: AnyArray) -> None:
+        """Replace the values of such a column."""
+        self._own[key] = array("d", values.tobytes()), self._own[key][1]
+
+    def position(self, row: Row) -> int:
+        """Return where a row is or belongs."""
+        return bisect_left(self.ids, row.id)
+
+    def update(self, row: Row) -> None:
+        """Write the values of a listed row again."""
+        at = bisect_left(self.ids, row.id)
+        for name, column in self._changing:
+            column[at] = getattr(row, name)
+
+    def insert(self, row: Row, at: int) -> None:
+        """List a row at its :meth:`position`."""
+        row.is_listed = True
+        self._rows.insert(at, row)
+        for name, column in self._arrays.items():
+            column.insert(at, getattr(row, name))
+        for key, (column, initial) in self._own.items():
+            column.insert(at, row.remembered.get(key, initial) if row.remembered else initial)
+
+    def remove(self, at: int) -> None:
+        """Take a row off the list."""
+        row = self._rows.pop(at)
+        row.is_listed = False
+        for column in self._arrays.values():
+            del column[at]
+        if self._own:
+            row.remembered = {key: column.pop(at) for key, (column, _) in self._own.items()}
