@@ -67,6 +67,9 @@ FINISHED: Final = (SUCCEEDED, FAILED)
 NODE_LEASES: Final = "kube-node-lease"
 """Namespace of the leases that kubelets renew."""
 
+UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
+"""Key of the taint of a node whose kubelet no longer reports."""
+
 DISRUPTION_TARGET: Final = "DisruptionTarget"
 """Condition of a pod that is about to be evicted."""
 PREEMPTION_BY_SCHEDULER: Final = "PreemptionByScheduler"

@@ -18,9 +18,10 @@ from ksched.objects import Namespace, Node, Quantity, Taint
 from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE
 from ksched.objects.resources import PODS
+from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.sizing.cluster import Replica, SizedCluster
 
-_UNREACHABLE = Taint(key="node.kubernetes.io/unreachable", effect=NO_SCHEDULE)
+_UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
 
 
 class Pending(NamedTuple):

@@ -28,13 +28,13 @@ from ksched.objects.core.volume_claims import (
     requested,
 )
 from ksched.objects.machinery.selectors import IN
-from ksched.objects.wellknown import MIRROR_POD
+from ksched.objects.wellknown import MIRROR_POD, UNREACHABLE_TAINT
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.volumes import claim_name
 
 _KUBELET = frozenset({"NodeResourcesFit", "NodeAffinity", "NodePorts"})
 """Filters that the kubelet applies too before it starts a pod (pkg/kubelet/lifecycle/predicate.go)."""
-_UNREACHABLE, _NOT_READY = "node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"
+_NOT_READY = "node.kubernetes.io/not-ready"
 _ON_THEIR_WAY = (None, "", "ContainerCreating", "PodInitializing")
 
 
@@ -69,11 +69,11 @@ def find_bound_warnings(table: NodeTable, explanation: Explanation, node: str) -
     taints = {taint.key for taint in table.nodes[row].spec.taints}
     if explanation.pod.terminating:
         why = f": it waits for its finalizers {', '.join(meta.finalizers)}" if meta.finalizers else ""
-        if _UNREACHABLE in taints:
+        if UNREACHABLE_TAINT in taints:
             why = f", but {node} does not report: it stays until the node is back or its Node object is deleted"
         yield f"the pod is being deleted{why}"
         return
-    if taints & {_UNREACHABLE, _NOT_READY}:
+    if taints & {UNREACHABLE_TAINT, _NOT_READY}:
         yield f"{node} is not ready: its pods are deleted once their tolerationSeconds (300 by default) are over"
         return
     against = {name: statuses[row] for name, statuses in explanation.statuses.items() if statuses[row] is not None}

@@ -11,6 +11,7 @@ from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod, Toleration
 from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import BETA_CLASS
+from ksched.objects.wellknown import UNREACHABLE_TAINT
 
 _MARKS: Final = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
@@ -61,7 +62,7 @@ class DefaultIngressClass(Plugin):
         return ingress if chosen is None else ingress.replaced(spec={**spec, "ingressClassName": chosen.name})
 
 
-_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_TAINTS: Final = ("node.kubernetes.io/not-ready", UNREACHABLE_TAINT)
 
 
 class DefaultTolerationSeconds(Plugin):

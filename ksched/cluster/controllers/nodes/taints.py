@@ -15,11 +15,11 @@ from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod, Toleration
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, tolerates
 from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
-from ksched.objects.wellknown import DISRUPTION_TARGET
+from ksched.objects.wellknown import DISRUPTION_TARGET, UNREACHABLE_TAINT
 from ksched.sim.kernel import SECOND, Timer
 
 NOT_READY: Final = "node.kubernetes.io/not-ready"
-UNREACHABLE: Final = "node.kubernetes.io/unreachable"
+UNREACHABLE: Final = UNREACHABLE_TAINT
 UNSCHEDULABLE: Final = "node.kubernetes.io/unschedulable"
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 
