@@ -67,6 +67,11 @@ class _SystemTable:
             self.table.rows.refuse(is_wrong, key, "is not an amount")
         return values
 
+    def warn(self, name: str, rows: Array, text: str) -> None:
+        """Warn about a column if the table has it, and any of the ``rows`` is concerned."""
+        for key in self.keys(name) if rows.any() else ():
+            self.table.rows.note(key, f"warning: {text}")
+
     def derive(self, meaning: str, sources: Iterable[str], values: Array, unit: str | None = None) -> None:
         """Use computed values for a meaning, unless there are none or the user chose a column."""
         if meaning not in self.table.columns and (values > 0).any():
@@ -172,14 +177,18 @@ def _pbs(view: _SystemTable) -> None:
             view.table.totals.add(meaning)
 
     nodes = _first(number("hosts"), chunks("nodect", None, 1), chunks("nodes", None, 1), chunks("select", None, 1))
-    # Torque may report a default of one CPU beside a request by node.
-    by_node = np.fmax(chunks("nodes", "ppn", 1), np.fmax(number("ncpus"), number("procs")))
+    # Torque adds procs to a request by node. It may also report a default of one node, or one CPU, beside either.
+    on_nodes = chunks("nodes", "ppn", 1)
+    by_node = np.fmax(_first(np.where(on_nodes > 1, on_nodes, 0) + number("procs"), on_nodes), number("ncpus"))
     cpus = _first(number("slots"), by_node, chunks("select", "ncpus", 1))
     memory = _first(
         view.checked(asked["mem"], _bytes), chunks("select", "mem"), view.checked(asked["pmem"], _bytes) * cpus
     )
     derive("pods", "hosts nodect nodes select", np.nan_to_num(nodes, nan=1) if (nodes > 0).any() else nodes)
     derive("cpu", "slots ncpus procs nodes select", cpus, "cores")
+    for name in ("mem", "pmem") if "memory" not in view.table.columns else ():
+        in_words = view.values(asked[name], lambda cell: float(cell.lower().endswith("w"))) > 0
+        view.warn(asked[name], in_words, "a word is read as 8 bytes, as in OpenPBS; in Torque it has 4")
     if not any((view.values(asked[name]) > 0).any() for name in ("mem", "pmem")):  # bare numbers have lost their unit
         derive("memory", "mem pmem select", memory, "b")
     elif "memory" not in view.table.columns:
@@ -212,7 +221,11 @@ def _grid_engine(view: _SystemTable) -> None:
     if "memory" not in table.columns and (memory > 0).any():
         table.rows.note("category", "memory is read per slot, as most sites count it; --column memory= ignores it")
     view.derive("memory", ["category"], memory * view.values("slots"), "b")
-    view.derive("gpu", ["category"], requested("gpus?|ngpus", _number), "gpus")
+    gpus = requested("gpus?|ngpus", _number)
+    if "gpu" not in table.columns:
+        text = "GPUs are read per job, but a site may count them per slot; if so, add their totals as a column"
+        view.warn("category", (gpus > 0) & (view.values("slots") > 1), f"{text} and give --column gpu=NAME")
+    view.derive("gpu", ["category"], gpus, "gpus")
     view.derive("time_limit", ["category"], requested("h_rt", seconds), "s")
     failed, code = view.values("failed", lambda cell: _number(cell.split()[0])), view.values("exit_status")
     if "state" not in table.columns and (sources := view.keys("failed", "exit_status")):
@@ -228,25 +241,55 @@ def _htcondor(view: _SystemTable) -> None:
             if (np.isnan(asked) & np.isnan(provisioned) & matches(view.table.rows.text(key), "")).any():
                 view.table.rows.note(key, "warning: expressions are not evaluated, so these jobs request none")
         view.derive(meaning, names, np.where(np.isnan(asked), provisioned, asked), unit)
+    if (view.values("MinHosts") > 1).any():  # a parallel job claims so many slots, each with its requests
+        view.table.select("pods", *view.keys("MinHosts"))
+    if "tenant" not in view.table.columns and not view.keys("AcctGroup"):
+        for key in view.keys("AccountingGroup"):  # "group.user", or only a user
+            groups = translated(view.table.rows.text(key), lambda cell: cell.rpartition(".")[0] or None, pa.utf8())
+            view.table.derive("tenant", [key], groups)
     start = view.values("JobCurrentStartDate")
     removed = np.where(view.values("JobStatus") == 3, view.values("EnteredCurrentStatus"), np.nan)
     last_run = _first(view.values("CompletionDate"), removed) - start
     if not (view.values("CompletionDate") - start >= 0).all():
         names = ["CompletionDate", "EnteredCurrentStatus", "RemoteWallClockTime"]
         run = np.where(last_run >= 0, last_run, _first(view.values(names[-1])))
+        if "run" not in view.table.columns:
+            is_summed = ~(last_run >= 0) & (run > 0) & ~(view.values("NumJobStarts") <= 1)
+            view.warn(
+                names[-1], is_summed, "sums all runs of a job, and is used where the last run's times are missing"
+            )
         view.derive("run", names, run, "s")
         view.table.consumed -= set(view.keys("CompletionDate"))
 
 
+def _lsf(view: _SystemTable) -> None:
+    """Prefer the slots that a job got to numProcessors, which is the least of a range such as ``-n 4,16``."""
+    least, slots = view.values("numProcessors"), view.values("numAllocSlots")
+    if "cpu" not in view.table.columns:
+        is_unknown = (view.values("maxNumProcessors") > least) & ~(slots > 0)
+        view.warn("numProcessors", is_unknown, "is the least of a range for some jobs, which may have got more cores")
+    if (slots > least).any():
+        view.derive("cpu", ["numAllocSlots", "numProcessors"], np.fmax(slots, least), "cores")
+
+
 def _shared_gpus(view: _SystemTable) -> None:
-    """Multiply the number of GPUs by the share of each."""
-    share = view.checked("gpu_milli") / 1000
-    view.derive("gpu", ["num_gpu", "gpu_milli"], view.checked("num_gpu") * np.where(share > 0, share, 1), "gpus")
+    """Read a share for the pods that request one GPU."""
+    gpus, share = view.checked("num_gpu"), view.checked("gpu_milli") / 1000
+    view.derive("gpu", ["num_gpu", "gpu_milli"], np.where((gpus == 1) & (share > 0), share, gpus), "gpus")
+
+
+def _alibaba_batch(view: _SystemTable) -> None:
+    """Warn that the tasks of 2017 have no start."""
+    if view.keys("create_timestamp") and not view.keys("start_time") and not {"run", "start"} & {*view.table.columns}:
+        ends = view.values("modify_timestamp") > 0
+        view.warn("modify_timestamp", ends, "is a task's last change of state, so run times include the wait")
 
 
 _REQUESTS: dict[str, Callable[[_SystemTable], None]] = {
     "pbs": _pbs,
     "grid_engine": _grid_engine,
     "htcondor": _htcondor,
+    "lsf": _lsf,
     "shared_gpus": _shared_gpus,
+    "alibaba_batch": _alibaba_batch,
 }

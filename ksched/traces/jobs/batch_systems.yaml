@@ -9,7 +9,7 @@
 #   requests    a function of batch_systems.py that computes requests from other columns
 #   misleading  columns whose names suggest another meaning; they are read only on request
 
-# accounting(5) and complex(5) of Grid Engine, and qacct -j
+# accounting(5), complex(5), queue_conf(5) and sge_types(1) of Grid Engine, and qacct -j
 Grid Engine:
   signs: [[slots, ru_wallclock], [slots, qname], [slots, granted_pe]]
   note: slots are a job's cores; cpu and mem are usage, and are not read
@@ -27,7 +27,7 @@ Grid Engine:
   requests: grid_engine
   misleading: [cpu, mem, priority, hostname, account, department, wallclock, task_number, taskid]
 
-# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, and pbs_resources(7) of Torque
+# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both
 PBS or Torque:
   signs:
     - [qtime, etime]
@@ -69,14 +69,14 @@ HTCondor:
     end: [CompletionDate]
     cpu: [RequestCpus, CpusProvisioned]
     user: [Owner]
-    tenant: [AcctGroup, AccountingGroup]
+    tenant: [AcctGroup]
   units: {cpu: cores}
   states:
     JobStatus: {1: pending, 2: running, 3: killed, 4: finished, 5: killed, 6: running, 7: running}
   requests: htcondor
-  misleading: [Cpus, Memory, Disk, Gpus, Rank, Machine, Name]
+  misleading: [AccountingGroup, Cpus, Memory, Disk, Gpus, Rank, Machine, Name]
 
-# lsb.acct(5) of IBM Spectrum LSF, converted to a table
+# lsb.acct(5) of IBM Spectrum LSF, or jobFinishLog of lsbatch.h, converted to a table
 LSF:
   signs: [[numProcessors, submitTime, jStatus], [numProcessors, numExHosts], [numProcessors, execHosts]]
   note: numProcessors are a job's cores
@@ -94,6 +94,7 @@ LSF:
   units: {run: s, cpu: cores}
   states:
     jStatus: {32: failed, 64: finished}
+  requests: lsf
   misleading: [beginTime, termTime, mem, userId, idx]
 
 # README.md of cluster-trace-gpu-v2020 in alibaba/clusterdata
@@ -107,12 +108,13 @@ Alibaba's GPU trace of 2020:
 # README.md of cluster-trace-gpu-v2023 there
 Alibaba's GPU trace of 2023:
   signs: [[num_gpu, gpu_milli, cpu_milli]]
-  note: gpu_milli is the share of each of a pod's GPUs
+  note: gpu_milli is the share of a pod's only GPU
   columns: {state: [pod_phase]}
   requests: shared_gpus
   misleading: []
 
-# schema.csv of cluster-trace-v2017 and schema.txt of cluster-trace-v2018 there
+# schema.txt of cluster-trace-v2018 and trace_201708.md there. The latter gives no unit for plan_cpu, which reaches 100
+# on machines of 64 cores.
 Alibaba's batch traces:
   signs: [[plan_cpu, plan_mem, instance_num], [plan_cpu, plan_mem, task_type], [plan_cpu, plan_mem, create_timestamp]]
   note: requests are per instance, and 100 is one core; plan_mem is a share of an unknown machine, and is not read
@@ -121,4 +123,5 @@ Alibaba's batch traces:
     end: [end_time, modify_timestamp]
     cpu: [plan_cpu]
   units: {cpu: "%"}
+  requests: alibaba_batch
   misleading: [plan_mem]

@@ -45,7 +45,7 @@ def test_grid_engine_has_slots_and_requests_per_slot():
     ("asked", "expected"),
     [
         ({"nodes": "2:ppn=8:gpus=2", "pmem": "1gb", "ncpus": "1"}, (2, 16, 16, 4)),
-        ({"nodes": "1:ppn=4+n7:ppn=4", "mem": "262144kw"}, (2, 8, 2, 0)),
+        ({"nodes": "1:ppn=4+n7:ppn=4", "mem": "2097152kb"}, (2, 8, 2, 0)),
         ({"select": "3:ncpus=4:mem=2gb:ngpus=1"}, (3, 12, 6, 3)),
         ({"nodect": "2", "ncpus": "6", "mem": "4gb", "select": "2:ncpus=3:mem=2gb"}, (2, 6, 4, 0)),
     ],
@@ -125,3 +125,79 @@ def test_implausible_readings_name_their_option(jobs, options, words):
     if "unit" in words:
         meaning, unit = words.split()[1].split("=")
         assert not warnings(from_jobs(jobs, **options, units={meaning: unit}))
+
+
+@pytest.mark.parametrize(
+    ("asked", "cores"), [({"nodes": "3", "procs": "3"}, 6), ({"nodes": "1", "procs": "4"}, 4), ({"procs": "4"}, 4)]
+)
+def test_torque_adds_procs_to_the_nodes_that_were_requested(asked, cores):
+    job = {"ctime": T, "qtime": T, "start": T + 60, "end": T + 660, "Resource_List.mem": "3gb"}
+    assert totals(from_jobs([job | {f"Resource_List.{name}": value for name, value in asked.items()}]))[0][1] == cores
+
+
+CONDOR = {"ClusterId": 8, "QDate": T, "JobCurrentStartDate": T + 10, "CompletionDate": T + 70, "RequestMemory": 1024}
+LSF = {"submitTime": T, "startTime": T + 5, "eventTime": T + 35, "numProcessors": 4, "jStatus": 64}
+
+
+def test_htcondor_requests_hold_for_each_machine_of_a_parallel_job():
+    jobs = [CONDOR | {"ProcId": number, "RequestCpus": 8, "MinHosts": hosts} for number, hosts in enumerate((2, 1))]
+    trace = from_jobs(jobs)
+    assert (totals(trace), warnings(trace)) == ([(2, 16, 2, 0, 60), (1, 8, 1, 0, 60)], [])
+
+
+def test_the_accounting_group_of_htcondor_ends_with_the_user():
+    groups = ("physics.hep.ann", "physics.hep.bob", "carl")
+    jobs = [CONDOR | {"ProcId": at, "RequestCpus": 1, "AccountingGroup": one} for at, one in enumerate(groups)]
+    assert from_jobs(jobs).workloads["tenant"].to_pylist() == ["physics.hep", "physics.hep", None]
+
+
+def test_lsf_counts_the_slots_that_a_range_of_processors_got():
+    jobs = [LSF | {"jobId": 1, "maxNumProcessors": 16, "numAllocSlots": 12}]
+    trace = from_jobs([*jobs, LSF | {"jobId": 2, "maxNumProcessors": 4, "numAllocSlots": 0}])
+    assert [job[1] for job in totals(trace)] == [12, 4] and "range" not in " ".join(warnings(trace))
+
+
+def test_only_a_single_gpu_of_alibaba_is_shared():
+    pod = {"creation_time": 0, "deletion_time": 30, "cpu_milli": 2000, "gpu_milli": 500}
+    pods = from_jobs([pod | {"num_gpu": 1}, pod | {"num_gpu": 4}]).pods
+    assert (pods["gpu_count"].to_pylist(), pods["gpu_milli"].to_pylist()) == ([1, 4], [500, 1000])
+
+
+def test_a_word_of_pbs_has_eight_bytes():
+    job = {"ctime": T, "qtime": T, "start": T, "end": T + 9, "Resource_List.ncpus": 1, "Resource_List.mem": "262144kw"}
+    assert totals(from_jobs([job])) == [(1, 1, 2, 0, 9)]
+
+
+@pytest.mark.parametrize(
+    ("job", "doubtful", "certain", "words"),
+    [
+        (
+            {"qname": "q", "submission_time": T, "ru_wallclock": 100, "category": "-l gpu=1"},
+            {"slots": 4},
+            {"slots": 1},
+            "may count them per slot",
+        ),
+        (
+            {"ctime": T, "qtime": T, "start": T + 60, "end": T + 660, "Resource_List.ncpus": 1},
+            {"Resource_List.mem": "512mw"},
+            {"Resource_List.mem": "512mb"},
+            "in Torque it has 4",
+        ),
+        (
+            {"QDate": T, "RequestCpus": 1, "RemoteWallClockTime": 500},
+            {"NumJobStarts": 2},
+            {"NumJobStarts": 1},
+            "sums all runs",
+        ),
+        (LSF, {"maxNumProcessors": 16}, {"maxNumProcessors": 4}, "least of a range"),
+        (
+            {"plan_cpu": 50, "plan_mem": 0.1, "instance_num": 1},
+            {"create_timestamp": 10, "modify_timestamp": 40},
+            {"start_time": 10, "end_time": 40},
+            "include the wait",
+        ),
+    ],
+)
+def test_a_reading_that_the_manual_leaves_open_is_stated(job, doubtful, certain, words):
+    assert words in " ".join(warnings(from_jobs([job | doubtful])))
+    assert words not in " ".join(warnings(from_jobs([job | certain])))
