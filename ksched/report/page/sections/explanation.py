@@ -24,6 +24,8 @@ MOST_SPLIT = 12
 _CAUSE_CAPTION = "Each panel sums to the difference of means. Gains are blue."
 _LEAST_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
+_MOST_OFFSET = 0.1
+"""If parts in the other direction exceed this share of a difference, shares of it mislead."""
 
 
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
@@ -52,16 +54,35 @@ def cause(comparison: Comparison, workload: str) -> str:
     subject = f"{'gain' if total < 0 else 'loss'} of {policy} in {name_of(metric, '', '')}"
     if most["job_share"] > 1 - 1e-9:
         return f"The {subject} is spread evenly over the jobs."
-    text = f"{capitalised(most['group'])}, {_percent(most['job_share'])} of all, make {_percent(most['share'])} of the"
-    if most["largest_job_s"] / total > 0.5 and not math.isclose(most["largest_job_s"], most["part_s"]):
-        subject += f"; one of them alone makes {_percent(most['largest_job_s'] / total)}"
+    group, part, largest = (
+        f"{most['group']}, {_percent(most['job_share'])} of all,",
+        most["part_s"],
+        most["largest_job_s"],
+    )
+    is_one_job = largest / total > 0.5 and not math.isclose(largest, part)
+    offset = -parts.loc[parts["by"] == most["by"], "share"].clip(upper=0).sum()
+    if max(offset, largest / total - 1) > _MOST_OFFSET:
+        text = f"The {subject}, {_time(total)}, is the net of opposite effects: {group} {_effect(part, 'the mean')}"
+        text += f" (one of them alone by {_time(largest)})" if is_one_job else ""
+        text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it')}."
+    else:
+        text = f"{capitalised(group)} make {_percent(most['share'])} of the {subject}"
+        text += f"; one of them alone makes {_percent(largest / total)}." if is_one_job else "."
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
     if least["share"] > -_LEAST_LOSS:
-        return f"{text} {subject}. No size, run time or user {'loses' if total < 0 else 'gains'}."
-    amount = scale("s", least["difference_s"]).value(abs(least["difference_s"]))
+        return f"{text} No size, run time or user {'loses' if total < 0 else 'gains'}."
+    amount = _time(least["difference_s"])
     other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
-    return f"{text} {subject}. {other} each on average."
+    return f"{text} {other} each on average."
+
+
+def _time(seconds: float) -> str:
+    return scale("s", seconds).value(abs(seconds))
+
+
+def _effect(seconds: float, target: str) -> str:
+    return f"{'lower' if seconds < 0 else 'raise'} {target} by {_time(seconds)}"
 
 
 def _percent(share: float) -> str:

@@ -1,0 +1,30 @@
+"""The cause of a near tie is stated in times, not as shares of a difference that is almost zero."""
+
+import pytest
+
+import ksched
+from ksched.report.page.sections.explanation import cause
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("baseline", "word", "own", "others"), [("fifo", "gain", "lower", "raise"), ("sjf", "loss", "raise", "lower")]
+)
+def test_parts_that_offset_each_other_are_times(baseline, word, own, others):
+    """Shortest first makes one job wait 90 s less and another 81 s more, which is 3 s less on average."""
+    jobs = [{"submit": at, "run": run, "cpu": 4, "mem_gb": 1} for at, run in enumerate([100, 90, 81])]
+    jobs = [job | {"user": user} for job, user in zip(jobs, ["ann", "ann", "bob"], strict=True)]
+    policies = {"fifo": "Fifo", "sjf": "ShortestJobFirst"}
+    comparison = ksched.evaluate(
+        {baseline: policies[baseline]} | policies,
+        jobs,
+        nodes=[{"name": "n", "cpu": 4, "mem_gb": 64}],
+        replay={"expand": "pods", "estimates": "run-time"},
+        primary=["job_wait_mean"],
+        jobs=1,
+        progress=False,
+    ).comparison
+    text = cause(comparison, comparison.workloads[0])
+    assert text.startswith(f"The {word} of ") and ", 3.00 s, is the net of opposite effects: " in text
+    assert f"33% of all, {own} the mean by 30.0 s, and the other jobs {others} it by 27.0 s." in text
+    assert "% of the" not in text
