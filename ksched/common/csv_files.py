@@ -8,24 +8,22 @@ the header row, and keeps line numbers for errors. For large machine-written fil
 from __future__ import annotations
 
 import csv
-import gzip
 import io
 import json
 import re
 import unicodedata
-import zlib
 from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from itertools import chain, islice
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import aligned_text
+from ksched.common.files import is_zipped, opened
 from ksched.errors import InputError, nearest
 
 if TYPE_CHECKING:
@@ -42,7 +40,6 @@ SIGNATURES = {
     b"\xd0\xcf\x11\xe0": "an Excel workbook (.xls)",
     b"PAR1": "a Parquet file",
 }
-POINTER = b"version https://git-lfs"
 TEXT, NUMBER, TIME, ZONED_TIME = pa.utf8(), pa.float64(), pa.timestamp("s"), pa.timestamp("s", "UTC")
 NULLS = ["", "NA", "N/A", "NaN", "nan", "None", "null", "NULL"]
 CUT = ("Truncated compressed stream", "zlib inflate failed", "gzip")
@@ -235,32 +232,6 @@ def _stripped(cells: pa.Array) -> pa.Array:
 def column_key(name: str) -> str:
     """Normalize a column name's case, spaces, hyphens and underscores between words."""
     return re.sub(r"[\s_-]+", "_", unicodedata.normalize("NFKC", name).strip().strip("\ufeff")).casefold()
-
-
-def is_zipped(path: Path) -> bool:
-    """Return whether the file is gzipped. Raise InputError for a Git LFS pointer."""
-    with path.open("rb") as file:
-        start = file.read(len(POINTER))
-    if start == POINTER:
-        raise InputError("is a Git LFS pointer, not the data", where=str(path), hint="fetch it with: git lfs pull")
-    return start.startswith(b"\x1f\x8b")
-
-
-@contextmanager
-def opened(path: Path) -> Iterator[IO[bytes]]:
-    """Open a plain or gzipped file for binary reading, converting read errors to InputError."""
-    try:
-        zipped = is_zipped(path)
-        with path.open("rb") as plain:
-            if not zipped:
-                yield plain
-                return
-            with gzip.open(plain) as file:
-                yield file  # type: ignore[misc]
-    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise InputError(f"damaged or truncated gzip file: {error}", where=str(path), hint="fetch it again") from None
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror or error}", where=str(path)) from None
 
 
 def read_plain(

@@ -1,14 +1,20 @@
 """Atomic writing, hashing and unpacking of single files."""
 
+import gzip
 import hashlib
 import os
+import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from ksched.errors import InputError
+
+GZIP = b"\x1f\x8b"
+"""The first bytes of a gzipped file."""
+_POINTER = b"version https://git-lfs"
 
 
 @contextmanager
@@ -31,10 +37,39 @@ def file_sha256(path: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
+def is_zipped(path: Path) -> bool:
+    """Return whether the file is gzipped. Raise InputError for a Git LFS pointer."""
+    with path.open("rb") as file:
+        start = file.read(len(_POINTER))
+    if start == _POINTER:
+        raise InputError("is a Git LFS pointer, not the data", where=str(path), hint="fetch it with: git lfs pull")
+    return start.startswith(GZIP)
+
+
+@contextmanager
+def unzipped(packed: IO[bytes], where: str) -> Iterator[IO[bytes]]:
+    """Decompress a gzipped stream, converting errors in its data to InputError."""
+    try:
+        with gzip.open(packed) as file:
+            yield file  # type: ignore[misc]
+    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
+        raise InputError(f"damaged or truncated gzip file: {error}", where=where, hint="fetch it again") from None
+
+
+@contextmanager
+def opened(path: Path) -> Iterator[IO[bytes]]:
+    """Open a plain or gzipped file for binary reading, converting read errors to InputError."""
+    try:
+        zipped = is_zipped(path)
+        with path.open("rb") as plain, unzipped(plain, str(path)) if zipped else nullcontext(plain) as file:
+            yield file
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror or error}", where=str(path)) from None
+
+
 @cache
 def packaged_json(package: str, name: str) -> Any:
     """Return the content of a gzipped JSON file that is shipped in ``package``. It is shared: do not change it."""
-    import gzip  # few commands read such a file
     import json
     from importlib.resources import files
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import yaml
 
+from ksched.common.files import GZIP, opened, unzipped
 from ksched.documents import json_text, yaml_dialect
 from ksched.documents.json_text import JsonPlaces
 from ksched.documents.yaml_dialect import Verbatim, YamlPlaces
@@ -174,7 +175,7 @@ def _from_json(text: str, file: str | None, without: frozenset[str]) -> list[Doc
     except json_text.DuplicateKeyError as error:
         raise InputError(f"the key {error.args[0]!r} is given twice in one map", where=file) from None
     except ValueError as error:
-        if not documents and not (file or "").lower().endswith(_JSON_FILES):
+        if not documents and not (file or "").lower().removesuffix(".gz").endswith(_JSON_FILES):
             return None
         if not isinstance(error, json.JSONDecodeError):  # a number of thousands of digits
             raise InputError(f"malformed JSON: {error}", where=file) from None
@@ -252,7 +253,7 @@ def _remedy(problem: str, lines: Sequence[str], line: int) -> str | None:
 
 
 def read_text(path: Path, what: str) -> str:
-    """Read a file in UTF-8, UTF-16 or UTF-32, with line ends as ``\\n``.
+    """Read a plain or gzipped file in UTF-8, UTF-16 or UTF-32, with line ends as ``\\n``.
 
     InputError when it cannot be read or is no text; ``what`` says in the message what it should have been ("manifest").
     """
@@ -266,16 +267,17 @@ def read_text(path: Path, what: str) -> str:
 
 def text_blocks(path: Path, size: int) -> Iterator[str]:
     """Yield a file's text in blocks of ``size`` characters; raise UnicodeDecodeError if undecodable."""
-    with path.open("rb") as file:
+    with opened(path) as file:
         encoding = json.detect_encoding(file.read(4))
-    with path.open(encoding=encoding) as text:
+    with opened(path) as file, io.TextIOWrapper(file, encoding=encoding) as text:
         yield from iter(partial(text.read, size), "")
 
 
 def decoded(data: bytes, what: str, where: str) -> str:
-    """Decode ``data``; raise InputError as :func:`read_text` does."""
-    if data.startswith(b"\x1f\x8b"):
-        raise InputError(f"the {what} is compressed", where=where, hint="decompress it with gunzip")
+    """Decode ``data``, which may be gzipped; raise InputError as :func:`read_text` does."""
+    if data.startswith(GZIP):
+        with unzipped(io.BytesIO(data), where) as file:
+            data = file.read()
     # A byte order mark names the encoding; without one the zero bytes of UTF-16 and UTF-32 do.
     encoding = json.detect_encoding(data)
     try:

@@ -13,6 +13,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
+from ksched.common.files import opened
 from ksched.documents import json_text
 from ksched.documents.document import BYTE_ORDER_MARK, Document, load_documents, read_documents, read_text, text_blocks
 from ksched.errors import InputError
@@ -38,7 +39,7 @@ def each_document(source: Path | str, what: str, file: str | None, *, without: f
             return
         blocks: Iterator[str] = (source[at : at + _BLOCK] for at in range(0, len(source), _BLOCK))
     else:
-        if not source.is_file() or source.stat().st_size < LONG:
+        if not _is_long(source):
             yield from read_documents(source, what, without=without)
             return
         blocks = text_blocks(source, _BLOCK)
@@ -47,6 +48,14 @@ def each_document(source: Path | str, what: str, file: str | None, *, without: f
     except UnicodeDecodeError:
         read_text(Path(source), what)  # says where
         raise
+
+
+def _is_long(path: Path) -> bool:
+    """Return whether this is a regular file of at least :data:`LONG` bytes, once it is decompressed."""
+    if not path.is_file():
+        return False
+    with opened(path) as file:
+        return len(file.read(LONG)) == LONG
 
 
 def _in_pieces(blocks: Iterator[str], file: str | None, without: frozenset[str]) -> Iterator[Document]:

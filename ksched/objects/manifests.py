@@ -38,6 +38,8 @@ from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.unmodelled import advice_for, group_of
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
+UNREADABLE: Final = "left out, as it cannot be read: "
+"""How the warning about malformed live objects begins."""
 
 
 class ManifestWarning(UserWarning):
@@ -218,7 +220,7 @@ class _Reading:
         if self._unreadable:
             first, count = self._unreadable[0], len(self._unreadable)
             more = f"; and {count - 1} more" if count > 1 else ""
-            yield ManifestWarning, f"left out, as it cannot be read: {first.where}: {first.message}{more}"
+            yield ManifestWarning, f"{UNREADABLE}{first.where}: {first.message}{more}"
 
     def _is_new(self, obj: KubeObject, document: Document, path: KeyPath) -> bool:
         """Return False if the object replaced an earlier state of itself. Raise InputError for a name clash."""
@@ -350,11 +352,11 @@ def _class_of(
     The kind of a ``live`` object is never misspelt.
     """
     if not isinstance(data, Mapping):
-        place = document.place(path)
+        place = document.where(path)
         raise InputError(f"an object is a map with apiVersion and kind, not {described(data)}", where=place)
     kind, version = data.get("kind"), data.get("apiVersion")
     if not isinstance(kind, str) or not kind:
-        place = document.place(path)
+        place = document.where(path)
         raise InputError("the object has no kind", where=place, hint="every manifest begins with apiVersion and kind")
     cls = kinds.get(kind)
     if cls is not None and (version in (None, cls.API_VERSION) or version in cls.OLDER_VERSIONS):

@@ -14,7 +14,7 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.common.csv_files import opened
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.jobs import from_jobs

@@ -19,7 +19,7 @@ from typing import Any
 import pandas as pd
 import pyarrow as pa
 
-from ksched.common.csv_files import opened
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.build import table_of
 from ksched.traces.formats.gpu_job_lists import gpu_trace

@@ -21,7 +21,7 @@ import pyarrow as pa
 import pyarrow.json
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import opened
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.event_log import (

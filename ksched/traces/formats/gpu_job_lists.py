@@ -9,7 +9,8 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.common.csv_files import column_key, opened
+from ksched.common.csv_files import column_key
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.raw_files import file_format, provenance, spread, stem

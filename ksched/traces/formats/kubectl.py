@@ -23,7 +23,7 @@ from ksched.objects import (
     read_manifests,
 )
 from ksched.objects.daemons import belongs_to_node
-from ksched.objects.manifests import no_collections
+from ksched.objects.manifests import UNREADABLE, no_collections
 from ksched.objects.wellknown import FINISHED
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
@@ -55,6 +55,9 @@ def _read(path: Path, variant: str) -> Trace:
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
+        for warning in record.warnings:
+            if cause := warning.partition(UNREADABLE)[2]:
+                raise InputError(f"holds no readable Pods: {cause}", where=str(path), hint=EXPORT)
         raise InputError("holds no Pods", where=str(path), hint=EXPORT)
     for found in objects:
         if not isinstance(found, Pod | Node):

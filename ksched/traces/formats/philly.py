@@ -19,7 +19,8 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.common.csv_files import NUMBER, TEXT, opened, read_plain
+from ksched.common.csv_files import NUMBER, TEXT, read_plain
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import beside, file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs

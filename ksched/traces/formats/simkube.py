@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ksched.common.csv_files import opened
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.objects.kueue_labels import MANAGED, PRIORITY_CLASS, QUEUE_NAME
 from ksched.traces.formats.raw_files import file_format, named_files, provenance

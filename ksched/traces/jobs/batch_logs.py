@@ -21,7 +21,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import nouns
-from ksched.common.csv_files import BATCH, column_key, opened
+from ksched.common.csv_files import BATCH, column_key
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces import known_files
 from ksched.traces.rows import Rows, cell_text, matches

@@ -22,7 +22,8 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_columns, opened, read_lines, read_text
+from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, known_columns, read_lines, read_text
+from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.jobs.batch_logs import read_log
 from ksched.traces.jobs.slurm import rejoin_free_text, rejoin_lines
@@ -39,6 +40,7 @@ class ArrowStream(Protocol):
 
 Table: TypeAlias = pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | Path | str
 """The tables that :func:`ksched.traces.from_jobs` accepts. A string is a path."""
+_JSON = re.compile(rb'(?:\xef\xbb\xbf)?[\s\[]*\{\s*"[^"]*"\s*:')
 _THOUSANDS_POINTS = re.compile(r"[1-9]\d{0,2}(\.\d{3})+")
 _DECIMAL_COMMA = re.compile(r"[\d.]+,(\d\d?|\d{4,})")
 
@@ -75,11 +77,13 @@ def _file(path: Path, usual: Collection[str], decimal: str | None, called: str) 
     if path.is_dir():
         raise InputError("is a folder, expected a file with a table", where=str(path))
     with opened(path) as file:
-        start = file.read(4)
+        start = file.read(256)
     if start.startswith(b"PAR1"):
         return _parquet(path)
     if start.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
         return _workbook(path, usual, decimal)
+    if _JSON.match(start):
+        raise InputError("is JSON, not a table", where=str(path), hint="convert it to CSV or Parquet")
     return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 

@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from ksched.common.csv_files import opened
+from ksched.common.files import opened
 from ksched.errors import InputError
 
 WINDOW_BYTES = 1 << 26
