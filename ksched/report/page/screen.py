@@ -15,7 +15,7 @@ from rich.text import Text
 from ksched.common.nouns import count
 from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page import summary, validity
+from ksched.report.page import dump_warnings, summary, validity
 from ksched.report.page.headlines import (
     Column,
     cell,
@@ -54,13 +54,16 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     sentences, causes = re.split(r"(?<=\.) ", summary.finding(comparison)), list(map(Text, explanation(comparison)))
     blocks, warnings = list(_blocks(comparison, _MOST_POLICIES)), validity.warnings(comparison, with_notes=False)
     notes, marks = validity.import_notes(comparison), legends(comparison)
+    all_warnings = len(warnings)
+    if dump_warnings.is_of_dumps(comparison):
+        warnings, notes = dump_warnings.shortened(warnings), []
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
     header = ["", "value", "typical change [95% CI]" if is_typical else "change"]
     header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 else [""]
 
     def screen(shown_blocks: int, shown_warnings: int, shown_notes: int) -> Group:
         lines = [Text(f"! {text}", style="yellow") for text in warnings[:shown_warnings]]
-        if omitted := len(warnings) - shown_warnings:
+        if omitted := all_warnings - shown_warnings:
             lines.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", style="yellow"))
         printed = "".join(text.plain for block in blocks[:shown_blocks] for row in block.rows for text in row)
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes]]
