@@ -43,12 +43,15 @@ def benchmark(
     from ksched.benchmark import run_benchmark
     from ksched.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
+    from ksched.experiments.policy_names import plugins_of
     from ksched.experiments.store import writing
     from ksched.framework.configure import registry
 
-    arguments = {} if args is None else {plugins[0]: parse_arguments(args)}
+    arguments = {} if args is None else {plugins_of(plugins[0])[-1]: parse_arguments(args)}
     try:
-        policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0]) | {"args": arguments}
+        policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0])
+        own = policy.get("args", {})
+        policy["args"] = own | {name: own.get(name, {}) | values for name, values in arguments.items()}
         for reference in plugins:
             if ".py:" in reference and time_limit is None:  # these checks have no time limit
                 warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)

@@ -29,7 +29,7 @@ def capacity(
         list[str] | None,
         typer.Option(
             metavar="PLUGIN+...",
-            help="MostAllocated, a policy's plugins, a profile file or default; repeatable.",
+            help="MostAllocated, a name such as best-fit, plugins, a profile file or default; repeatable.",
             show_default="default",
         ),
     ] = None,
@@ -62,8 +62,10 @@ def capacity(
     """
     from ksched import sizing
     from ksched.experiments.file import FILE
+    from ksched.experiments.policy_names import implied_estimates
     from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
+    from ksched.traces.formats.raw_files import stem
     from ksched.traces.known_files import is_cluster_dump
 
     path = Path(trace)
@@ -71,7 +73,9 @@ def capacity(
     if is_experiment and policy:
         raise InputError("an experiment file names its own policies", where="--policy")
     inputs = (trace,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, trace)
-    folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", path.resolve().stem))
+    estimates = None if is_cluster_dump(path) else implied_estimates(policy or (), "--policy")
+    keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
+    folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", stem(path.resolve())))
     with exiting_on_interrupt():
         found = sizing.capacity(
             *inputs,
@@ -85,6 +89,7 @@ def capacity(
             jobs=jobs,
             drain=drain,
             survive=survive,
+            **keys,
         )
     typer.echo(found)
     if isinstance(found, sizing.PoolCapacity):

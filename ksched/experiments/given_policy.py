@@ -12,7 +12,7 @@ from ksched.experiments.expand import expand
 from ksched.experiments.file import FILE, Experiment, read_experiment
 from ksched.experiments.inline import scratch_folder
 from ksched.experiments.policy import PolicyFragment, scheduler_source
-from ksched.experiments.policy_names import DEFAULT, is_profile_file
+from ksched.experiments.policy_names import DEFAULT, is_profile_file, plugins_of
 from ksched.experiments.store import ORIGIN
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
@@ -49,6 +49,7 @@ def given_policy(given: str | Path | None, name: str | None = None) -> GivenPoli
     text = os.fspath(given or DEFAULT)
     path = Path(text)
     is_name = name is None and text in (DEFAULT, *SCORING_STRATEGIES, *registered())
+    is_name |= name is None and plugins_of(text) != [text] and not os.path.isfile(path / FILE)
     if given and os.path.isdir(path) and not is_name:
         if not (path / FILE).is_file():
             hint = "name a policy, a file or a result directory"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,39 @@ from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.protocols import implements
 
 DEFAULT = "default"
+_QUEUE_POLICIES = {
+    "fcfs": ["Fifo"],
+    "backfill": ["Fifo", "Backfill"],
+    "backfill-oracle": ["Fifo", "Backfill"],
+    "shortest-first": ["ShortestJobFirst"],
+    "shortest-oracle": ["ShortestJobFirst"],
+}
+"""The queue policies that ``ksched compare TRACE`` names, and their plugins."""
+_ARGS = {"fcfs": {"Fifo": {"headOfLine": True}}}
+_ESTIMATES = {
+    "backfill": "requested",
+    "shortest-first": "requested",
+    "backfill-oracle": "run-time",
+    "shortest-oracle": "run-time",
+}
+
+
+def plugins_of(name: str) -> list[str]:
+    """Return the plugins that a name stands for. A plugin may be spelled as in reports: ``best-fit`` is BestFit."""
+    if name in _QUEUE_POLICIES:
+        return list(_QUEUE_POLICIES[name])
+    known = (*SCORING_STRATEGIES, *registry.registered()) if name.islower() else ()
+    spelled = [one for one in known if one.lower() == name.replace("-", "")]
+    return spelled if len(spelled) == 1 and name not in known else [name]
+
+
+def implied_estimates(policies: Iterable[str], where: str) -> str | None:
+    """Return the replay's ``estimates`` that names such as ``backfill-oracle`` imply; None if they imply none."""
+    names = {_ESTIMATES[name]: name for text in policies for name in split_names(text) if name in _ESTIMATES}
+    if len(names) > 1:
+        problem = f"{' and '.join(names.values())} need different estimates, but all policies get the same"
+        raise InputError(problem, where=where, hint="run them separately")
+    return next(iter(names), None)
 
 
 def is_profile_file(path: Path) -> bool:
@@ -33,7 +66,8 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
 
     If any of them scores, they replace the default scores.
     """
-    names = [name for name in names if name != DEFAULT]
+    args = {plugin: dict(values) for name in names for plugin, values in _ARGS.get(name, {}).items()}
+    names = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name)]
     plugins = [name for name in names if name not in SCORING_STRATEGIES]
     classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
     own = {getattr(cls, "name", None) for cls in classes.values()}
@@ -41,6 +75,7 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
         "plugins": names,
         "score": {name: 1 for name, cls in classes.items() if implements(cls, "score")},
         "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
+        "args": args,
     }
     return {key: value for key, value in fragment.items() if value}
 
@@ -68,7 +103,9 @@ def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> di
         if type(other) is not type(value):
             hint = "write the other plugins as a list"
             raise InputError(f"{text} cannot be combined with upstream's form of 'plugins'", where=where, hint=hint)
-        expanded[key] = value | other if key == "score" else list(dict.fromkeys([*value, *other]))
+        if key == "args":
+            other = other | {plugin: values | other.get(plugin, {}) for plugin, values in value.items()}
+        expanded[key] = value | other if isinstance(value, dict) else list(dict.fromkeys([*value, *other]))
     return expanded
 
 

@@ -7,13 +7,18 @@ import sys
 from pathlib import Path
 
 import pytest
+import yaml
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
+from ksched.experiments.of_trace import experiment_of_trace
 from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.framework.kubernetes.version import known_versions
+from ksched.traces import from_jobs, write_trace
 
 JOBS = [{"submit": at, "run": 100, "cpu": cpu, "mem_gb": 4 * cpu} for at, cpu in enumerate([2, 2, 4])]
 NODES = [{"name": name, "cpu": 4, "mem_gb": 16} for name in "ab"]
@@ -109,3 +114,37 @@ def test_a_policy_of_an_experiment_is_selected_by_name_and_axis(tmp_path):
     for name, message in {None: "packed, swept", "other": "no policy 'other'", "swept": "--policy swept,w=5"}.items():
         with pytest.raises(InputError, match=message):
             given_policy(tmp_path / "experiment.yaml", name)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit", [{}, {"time_limit": 200}])
+def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
+    write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
+    policies = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", replicate=2)[0])["axes"]["policy"]
+    assert len(policies) == 6
+    for name, keys in policies.items():
+        keys["plugins"].remove("GpuShare")
+        assert effective(Inputs().policy(name)) == effective(keys), name
+        assert given_policy(name).load().effective() == effective(keys), name
+
+
+def test_a_printed_name_combines_with_other_names_and_arguments():
+    assert effective({"profile": "fcfs+best-fit"}) == effective(
+        {"plugins": ["Fifo"], "score": {"BestFit": 1}, "args": {"Fifo": {"headOfLine": True}}}
+    )
+    assert effective({"profile": "fcfs", "args": {"Fifo": {"headOfLine": False}}}) == effective({"plugins": ["Fifo"]})
+    assert effective({"profile": "most-allocated"}) == effective(by_args())
+    with pytest.raises(InputError, match="unknown plugin 'best-fat'"):
+        given_policy("best-fat").load()
+
+
+@pytest.mark.slow
+def test_capacity_takes_the_estimates_that_a_name_implies(tmp_path):
+    """On one node, waits are 0, 99 and 1,098 s in order of arrival, and 0, 109 and 98 s with the shortest first."""
+    jobs = [{"submit": at, "run": run, "cpu": 4, "mem_gb": 1} for at, run in enumerate([100, 1000, 10])]
+    write_trace(from_jobs(jobs, NODES), tmp_path / "jobs")
+    command = ["capacity", str(tmp_path / "jobs"), "--target", "job_wait_mean<=70s", "--around", "0", "-j", "1"]
+    command += ["-o", str(tmp_path / "out"), "--policy", "shortest-oracle", "--policy"]
+    output = " ".join(CliRunner().invoke(app, [*command, "fcfs"]).stdout.split())
+    assert "shortest-oracle 1 node" in output and "fcfs 2 nodes" in output
+    assert "need different estimates" in str(CliRunner().invoke(app, [*command, "backfill"]).exception)
