@@ -352,12 +352,12 @@ def _class_of(
     The kind of a ``live`` object is never misspelt.
     """
     if not isinstance(data, Mapping):
-        place = document.where(path)
-        raise InputError(f"an object is a map with apiVersion and kind, not {described(data)}", where=place)
+        problem = f"an object is a map with apiVersion and kind, not {described(data)}"
+        raise InputError(problem, where=document.where(path))
     kind, version = data.get("kind"), data.get("apiVersion")
     if not isinstance(kind, str) or not kind:
-        place = document.where(path)
-        raise InputError("the object has no kind", where=place, hint="every manifest begins with apiVersion and kind")
+        hint = "every manifest begins with apiVersion and kind"
+        raise InputError("the object has no kind", where=document.where(path), hint=hint)
     cls = kinds.get(kind)
     if cls is not None and (version in (None, cls.API_VERSION) or version in cls.OLDER_VERSIONS):
         return cls

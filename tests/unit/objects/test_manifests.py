@@ -328,7 +328,7 @@ BAD = [
         "kind: List\nitems: 5\n",
         r"^f\.yaml:2: items of a List must be a list, not the number 5",
     ),
-    ("an item that is no object", "kind: List\nitems: [5]\n", r"^f\.yaml:2: an object is a map"),
+    ("an item that is no object", "kind: List\nitems: [5]\n", r"^f\.yaml:2: items\[0\]: an object is a map"),
     (
         "a number as label",
         "kind: Pod\nmetadata:\n  name: a\n  labels:\n    version: 1.10\n",
