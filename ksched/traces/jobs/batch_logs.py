@@ -34,6 +34,7 @@ Record = tuple[int, dict[str, str]]
 PBS_ID = "job_id"
 """The column for the third part of a PBS record, which the log does not name."""
 _PBS_RECORD = re.compile(r"\d\d/\d\d/\d{4} [\d:.]{8,};([A-Za-z]);([^;]*);(.*)")
+_PBS_NAME = re.compile(r"(?<![^\s;])([\w.-]+)=")
 _PBS_FIELD = re.compile(r"""(?<!\S)([\w.-]+)=(?:"([^"]*)"(?!\S)|'([^']*)'(?!\S)|(\S*(?: +(?![\w.-]+=)\S+)*))""")
 _GRID_ENGINE_FIELDS = (
     "qname", "hostname", "group", "owner", "job_name", "job_number", "account", "priority", "submission_time",
@@ -104,6 +105,9 @@ def read_log(path: Path) -> Rows | None:
     if not len(lines):
         found = f"; first invalid line: {log.damaged[0]}" if log.damaged else ""
         raise InputError(f"is {kind} without a finished job{found}", where=str(path))
+    if kind == known_files.PBS_LOG and log.damaged and "end" not in columns:
+        text = "this line is not a PBS record, and the records are incomplete: none has an end time"
+        raise InputError(text, where=log.damaged[0], hint="if long lines were broken, put each record on one line")
     notes: dict[str, list[str]] = {f"read as {kind}" + f" in {len(logs):,} files" * (len(logs) > 1): []}
     if skipped := [one.name for one in files if kinds[one] != kind]:
         notes[f"{WARNING}files that are not such logs were skipped: {nouns.first_of(skipped, 3)}"] = []
@@ -152,9 +156,29 @@ def _columns(records: Iterator[Record]) -> tuple[dict[str, pa.Array], dict[str, 
     return columns, names, lines
 
 
+def _unwrapped(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str]]:
+    """Rejoin PBS records that were wrapped between two fields, as by a mail program.
+
+    A line that repeats a field is the remainder of another record, and is not joined.
+    """
+    first, parts, names = 0, list[str](), set[str]()
+    for number, line in lines:
+        if _PBS_NAME.match(line) and parts and _PBS_RECORD.match(parts[0]) and "=" in parts[-1].rpartition(" ")[2]:
+            names = names or set(_PBS_NAME.findall(parts[0]))
+            if names.isdisjoint(more := _PBS_NAME.findall(line)):
+                names.update(more)
+                parts.append(line)
+                continue
+        if parts:
+            yield first, " ".join(parts)
+        first, parts, names = number, [line], set()
+    if parts:
+        yield first, " ".join(parts)
+
+
 def _pbs(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
     """Parse ``date;type;id;key=value ...``. Only type E, the end of a job, has all of its fields."""
-    for number, line in lines:
+    for number, line in _unwrapped(lines):
         record = _PBS_RECORD.match(line)
         if record is None:
             if line and not line.startswith("#"):

@@ -18,7 +18,7 @@ from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows, job_rows
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
-from ksched.traces.jobs.slurm import SACCT_FIELDS, InputTable, is_sacct, translate_sacct
+from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, rival_columns, usual_names
@@ -130,6 +130,9 @@ def from_jobs(
     fit.divide_unevenly()
     tables = {"nodes": machines, **tables_of(work, machines, preempt=preempt)}
     notes = [*column_notes("jobs", table, taken), *notes, *implausible(work, machines)] if infer else []
+    if table.consumed and {"run", "end"}.isdisjoint({*taken, *table.columns}):  # a known system gets no suggestions
+        hint = SACCT_HINT if slurm else "export the run time or the end too, or give --column run=COLUMN"
+        notes.append(f"{WARNING}jobs: no column has the run time or the end, so no job finishes; {hint}")
     notes += doubts(work, table.units) if infer else ()
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {

@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import textwrap
 
 import pytest
 from typer.testing import CliRunner
@@ -45,6 +46,27 @@ def test_pbs_keeps_the_last_run_of_each_job(tmp_path):
     assert cells(rows, "job_id", "n") == [("1.s", "2"), ("2[1].s", None), ("1.s", "3")]
     assert list(rows.left_out.values()) == [1, 1, 1]
     assert any(note.startswith("warning") and note.endswith("log:6") for note in rows.notes)
+
+
+def test_pbs_records_that_were_wrapped_between_fields(tmp_path):
+    records = [ended("1.s").replace(";E;", ";S;"), ended("1.s", "Exit_status=0"), ended("2.s", created=T + 9)]
+    whole = read(tmp_path, "".join(records))
+    rows = read(tmp_path, "".join(textwrap.fill(record, 60) + "\n" for record in records))
+    assert (rows.columns, rows.left_out, rows.notes) == (whole.columns, whole.left_out, whole.notes)
+    assert rows.lines.tolist() == [4, 7]
+
+
+def test_the_remainder_of_another_pbs_record_is_not_joined(tmp_path):
+    rows = read(tmp_path, ended("1.s") + f"end={T + 999} Exit_status=1\n")
+    assert cells(rows, "end", "Exit_status") == [(str(T + 65), None)]
+    assert any(note.startswith("warning") and note.endswith("log:2") for note in rows.notes)
+
+
+@pytest.mark.parametrize("width", [48, 54], ids=["value", "name"])
+def test_pbs_records_that_were_broken_inside_a_field(tmp_path, width):
+    record = ended("1.s")
+    with pytest.raises(InputError, match=r"log:2.*records are incomplete"):
+        read(tmp_path, f"{record[:width]}\n{record[width:]}")
 
 
 def test_a_folder_of_daily_logs_names_the_file_of_a_bad_cell(tmp_path, monkeypatch):

@@ -163,6 +163,21 @@ def test_only_a_single_gpu_of_alibaba_is_shared():
     assert (pods["gpu_count"].to_pylist(), pods["gpu_milli"].to_pylist()) == ([1, 4], [500, 1000])
 
 
+@pytest.mark.parametrize(
+    ("job", "run", "advice"),
+    [
+        ({"Submit": "2026-03-02T09:00:00", "ReqCPUS": 2, "CPUTimeRAW": 480}, "Elapsed", "End,Elapsed"),
+        ({"ctime": T, "qtime": T, "Resource_List.ncpus": 2}, "resources_used.walltime", "--column run="),
+    ],
+    ids=["slurm", "pbs"],
+)
+def test_a_known_system_without_run_times_warns(job, run, advice):
+    (warning,) = warnings(from_jobs([job]))
+    assert "no job finishes" in warning and advice in warning
+    assert warnings(from_jobs([job], columns={"run": ""})) == []
+    assert warnings(from_jobs([job | {run: "00:01:00"}])) == []
+
+
 def test_a_word_of_pbs_has_eight_bytes():
     job = {"ctime": T, "qtime": T, "start": T, "end": T + 9, "Resource_List.ncpus": 1, "Resource_List.mem": "262144kw"}
     assert totals(from_jobs([job])) == [(1, 1, 2, 0, 9)]
