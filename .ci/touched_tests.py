@@ -39,6 +39,7 @@ ALSO_TESTED_IN = {
     "ksched/runs/direct": [
         "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables",
         "tests/combinations/test_idle_queue.py",
+        "tests/combinations/test_suspension.py",
     ],
     "ksched/sizing": ["tests/clusters"],
     "ksched/traces/kubernetes": ["tests/clusters"],

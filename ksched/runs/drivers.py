@@ -6,6 +6,7 @@ the one before was decided; a pod that does not fit is deleted and not tried aga
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import chain, islice
 from typing import Any
@@ -22,6 +23,7 @@ from ksched.objects import KubeObject, Pod
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.estimates import learned_estimates
 from ksched.runs.jobs.dependencies import Dependencies
+from ksched.runs.jobs.interruptions import PREEMPTION
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
@@ -245,7 +247,8 @@ class Timestamp(Driver):
         return {"pods": pods, **self._ledger.log.tables(pods, self.end_ns // 1000)}
 
     def notes(self) -> tuple[str, ...]:
-        restarts = ", ".join(f"{count:,} {reason}" for reason, count in sorted(self._recovery.restarts.items()))
+        counts = self._recovery.restarts + Counter({PREEMPTION.reason: self._ledger.suspensions})
+        restarts = ", ".join(f"{count:,} {reason}" for reason, count in sorted(counts.items()))
         held = len(self._dependencies.held())
         return (
             *((f"pods that were interrupted and restarted: {restarts}",) if restarts else ()),

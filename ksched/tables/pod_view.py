@@ -111,6 +111,8 @@ class PodView:
 
     is_current = False
     """Whether the view is certain to show the pod as it is now, so that the scheduler need not look it up."""
+    earlier_attempts = 0
+    """For a current view: the attempts that count for the pod before the scheduling queue has received it."""
     first_tie_break: int | None = None
     """The draw that breaks a tie in the pod's first attempt, if it was computed in advance."""
 

@@ -271,7 +271,7 @@ class EventHandlers:
             if self._queue.awaits(UNSCHEDULED_POD_DELETE):
                 self.moved(UNSCHEDULED_POD_DELETE, pod, None)
 
-    # -- pods that are rows: one view that is always current, and never nominated, gated or interrupted ----------
+    # -- pods that are rows: one view that is always current, and never nominated or gated -----------------------
     # Each call is given pods of one submission, which share their spec and their gang.
 
     def rows_added(self, pods: Sequence[PodView]) -> None:
@@ -304,18 +304,23 @@ class EventHandlers:
             new = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_ADD) else None
             self.moved(ASSIGNED_POD_ADD, None, new, check=self._has_affinity_to)
 
-    def rows_succeeded(self, pods: Sequence[PodView]) -> None:
-        """Do :meth:`pod_gone` for pods that have succeeded."""
-        if len(pods) > 1 and (self._queue.has_pods() or self._accounting_alone):
+    @property
+    def reads_leaving_pods(self) -> bool:
+        """Whether a plugin may look at the objects of pods that are being deleted."""
+        return bool(self._accounting_alone or self._queue.has_pods())
+
+    def rows_gone(self, pods: Sequence[PodView], *, succeeded: bool) -> None:
+        """Do :meth:`pod_gone` for pods that have ``succeeded``, or for one that was suspended."""
+        if len(pods) > 1 and self.reads_leaving_pods:
             for pod in pods:
-                self.rows_succeeded([pod])
+                self.rows_gone([pod], succeeded=succeeded)
             return
         self._progress.version += 1
         is_gang = pods[0].gang is not None
         if is_gang:
             self._gangs.remove(*pods)
         if self._jobs is not None:
-            self._jobs.remove(pods, succeeded=True)
+            self._jobs.remove(pods, succeeded=succeeded)
         for plugin in self._accounting if is_gang else self._accounting_alone:
             # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
             for view in [PodView(pods[0].pod)] if plugin in self._accounting_alone else pods:
@@ -324,7 +329,7 @@ class EventHandlers:
         if self._queue.has_pods():
             old = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None
             self.moved(ASSIGNED_POD_DELETE, old, None)
-        if is_gang:
+        if is_gang and succeeded:
             self._gangs.succeeded(*pods)
 
     # -- the queue ------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
-from functools import partial, reduce
+from functools import cache, partial, reduce
 from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
@@ -231,7 +231,8 @@ class JobLevel:
                 self._check_admitted()
             if self._vacating:
                 self._keep_sizes()
-            self._release_workers()
+            if self._store.has_workers:
+                self._release_workers()
             while not self._admit_next() and self._is_plan_due() and self._scheduler.is_idle:
                 self._plan()
                 if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
@@ -402,11 +403,14 @@ class JobLevel:
         capacity = self._capacity
         if not start.is_reserved and self._planned_for == self._table_version():
             return True
-        free, shapes, limits = capacity.free(), capacity.shapes_of(pods), None
-        if not start.is_reserved:
-            return len(capacity.fit(shapes, free)) == len(pods)
-        self.planner.reset_room()
-        usable, is_uniform = self.planner.room.free(), shapes.count(shapes[0]) == len(shapes)
+        shapes, limits, planner = capacity.shapes_of(pods), None, self.planner
+        is_uniform = shapes.count(shapes[0]) == len(shapes)
+        is_unrivalled = is_uniform and start.limits is None and len(planner.starting) == 1 and not planner.leaving
+        if is_unrivalled or not start.is_reserved:
+            planner.room.reset(len(self._store.listed))
+            return len(planner.room.fit(shapes, len(pods))) == len(pods)
+        planner.reset_room()
+        free, usable = capacity.free(), planner.room.free()
         capacity.add(usable, capacity.placement(start.nodes, start.shapes))
         usable = np.minimum(usable, free)
         if start.limits is not None:
@@ -429,11 +433,12 @@ class JobLevel:
 
     def _add_to_queue(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
         scheduler, attempts = self._scheduler, self.reports.attempts
-        may_bypass &= not attempts or attempts.keys().isdisjoint([pod.uid for pod in pods])
         self._store.dirty[job] = None
         scheduler.progress.version += 1
         for pod in pods:
             job.queued[pod.uid] = None
+            if attempts and pod.is_current and pod.uid in attempts:
+                pod.earlier_attempts = attempts.pop(pod.uid)  # type: ignore[misc]  # such a view has no slots
         for pod in () if may_bypass and scheduler.dispatcher.bypass(pods) else pods:
             scheduler.queue.add(pod, self._kernel.now)
             if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
@@ -518,11 +523,9 @@ class JobLevel:
         self._delete_workers(job, lambda uid: True)
         if pods := [job.pods[uid] for uid in job.nodes]:
             self.reports.emit(job, action, size, name, change.reason, pods)
-        message = f"{STOPPED_BY_JOB_POLICY} {name}"
-        condition = Condition(type=DISRUPTION_TARGET, status="True", reason=PREEMPTION_BY_SCHEDULER, message=message)
         for pod in pods:
             self._leave(job, pod)
-            self._evict(pod, condition)
+            self._evict(pod, _stopped_by(name))
 
     def _evict(self, pod: PodView, condition: Condition) -> None:
         def retry(result: object, error: Exception | None) -> None:
@@ -550,3 +553,9 @@ class JobLevel:
             for pod in [pod for uid, pod in job.pods.items() if uid in job.workers and selected(uid)]:
                 self._leave(job, pod)
                 self.workers.delete(pod)
+
+
+@cache
+def _stopped_by(policy: str) -> Condition:
+    message = f"{STOPPED_BY_JOB_POLICY} {policy}"
+    return Condition(type=DISRUPTION_TARGET, status="True", reason=PREEMPTION_BY_SCHEDULER, message=message)

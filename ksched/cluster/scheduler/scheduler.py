@@ -361,7 +361,7 @@ class Scheduler:
 
     def first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
         """Create the cycle for the first attempt of a pod that has not been queued."""
-        cycle = framework.new_cycle(pod, now=self._kernel.now)
+        cycle = framework.new_cycle(pod, now=self._kernel.now, attempt=pod.earlier_attempts + 1)
         cycle.others = self._others
         return cycle
 

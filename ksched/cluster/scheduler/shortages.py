@@ -108,9 +108,15 @@ class Shortages:
         if not self._rows or len(changed) * len(kinds) > _MOST_COMPARISONS:
             return None
         self._reserve(known_kinds)
-        requests = self._requests.take(kinds, axis=1)
+        by_kind = known_kinds <= len(kinds)
+        examined = slice(known_kinds) if by_kind else kinds
+        requests = self._requests[:, examined]
         persists: BoolArray
-        if len(changed):
+        if len(changed) == 1:
+            size, used, node = table.allocatable.item, table.requested.item, changed[0]
+            free = np.array([[max(size(row, node) - used(row, node), 0)] for row in self._rows])
+            persists = np.logical_or.reduce(requests > free)
+        elif len(changed):
             free = (table.allocatable.take(changed, 1) - table.requested.take(changed, 1)).take(self._rows, 0)
             # An overcommitted node still has room for a request of zero.
             is_short = np.logical_or.reduce(requests[:, np.newaxis] > np.maximum(free, 0)[:, :, np.newaxis])
@@ -119,5 +125,5 @@ class Shortages:
             persists = np.logical_or.reduce(requests)
         lowest = min([priority for priority, pods in table.priorities.items() if pods], default=self._highest_priority)
         if lowest < self._highest_priority:  # some may preempt
-            persists &= self._priorities[kinds] <= lowest
-        return np.asarray(persists)
+            persists &= self._priorities[examined] <= lowest
+        return persists.take(kinds) if by_kind else persists

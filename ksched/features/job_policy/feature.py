@@ -113,8 +113,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             store.charge_restart(job, now, restart / SECOND, every / SECOND)
         elif rule or self.options or getattr(self._policies[event.plugin], "saves_work", True):
             overhead = getattr(self.options, event.action, 0 if rule else None)
-            for pod in event.pods:
-                self._ledger.suspend(pod.uid, overhead)
+            self._ledger.suspend([pod.uid for pod in event.pods], overhead)
             if overhead is not None:
                 store.charge_restart(job, now, overhead / SECOND)
 

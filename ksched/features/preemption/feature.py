@@ -51,7 +51,7 @@ class PreemptionFeature(Feature[Rule | None]):
         elif cause is not interruptions.GANG_RESTART or replica.gang not in self._preempted_gangs:
             return  # the rest of a gang is stopped at the instant of the preemption, and shares its rule
         if self.options == "resume" and not attempt.is_suspended:  # a job policy has set the overhead of its action
-            self._ledger.suspend(attempt.uid, self._overhead)
+            self._ledger.suspend([attempt.uid], self._overhead)
         attempt.is_suspended = True
 
 

@@ -14,9 +14,8 @@ from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
-from ksched.framework.jobs.capacity import count_fitting
 from ksched.framework.protocols import is_shipped
-from ksched.tables import IMAGES, NODE, Memo, NodeView, PodView, SpecInfo
+from ksched.tables import IMAGES, NODE, NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
 
 if TYPE_CHECKING:
@@ -39,7 +38,6 @@ class DirectChoice:
         self.fills_in_order = self._is_first_fit and check is None
         """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
         self._name_order: tuple[int, IntArray] = -1, np.empty(0, dtype=np.intp)
-        self._requests: Memo[SpecInfo, tuple[tuple[str, ...], Int64Array]] = Memo()
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -93,7 +91,8 @@ class DirectChoice:
             return int(tied[0])
         if self._by_name or self._is_first_fit:
             return int(tied[self._table.name_ranks()[tied].argmin()])
-        return int(tied[(pod.first_tie_break or new_cycle(self._framework, pod).tie_break()) % len(tied)])
+        draw = None if pod.earlier_attempts else pod.first_tie_break
+        return int(tied[(draw or new_cycle(self._framework, pod).tie_break()) % len(tied)])
 
     def _best_with_scores(self, entry: SignatureEntry, pod: PodView, cycle: Cycle) -> IntArray:
         """Return the rows with the highest total, including the scores that are not cached."""
@@ -114,8 +113,7 @@ class DirectChoice:
     def room(self, pods: Sequence[PodView]) -> Int64Array | None:
         """Return how many pods of one spec each node is certain to take, if their requests alone decide that."""
         entry = self.entry(pods[0])
-        plugin = None if entry is None else entry.resource_filter(alone=True)
-        if entry is None or plugin is None or entry.totals is None or entry.uncached is None:
+        if entry is None or entry.totals is None or entry.uncached is None:
             return None
         if not entry.uncached.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
             return None
@@ -123,10 +121,25 @@ class DirectChoice:
             return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
             return None
-        if (request := self._requests.get(pods[0].info)) is None:
-            amounts = call_plugin(plugin, "required_resources", pods[0])
-            request = self._requests[pods[0].info] = tuple(amounts), np.array(list(amounts.values()))
-        return count_fitting(NodeView(self._table).free_of(request[0]), request[1]) * entry.totals.eligible
+        if (request := self._request(entry, pods[0])) is None:
+            return None
+        rows, amounts, allocatable = request
+        used = self._table.requested.take(rows, 0)
+        room: Int64Array = np.minimum.reduce(np.maximum(allocatable - used[:, : self._table.n], 0) // amounts)
+        return room
+
+    def _request(self, entry: SignatureEntry, pod: PodView) -> tuple[IntArray, Int64Array, Int64Array] | None:
+        """Return the table's rows of the resources that alone decide, the amounts, and what eligible nodes offer."""
+        table, totals = self._table, entry.totals
+        version = table.logs[NODE].position, totals
+        if entry.request is None or entry.request[0] != version:
+            entry.request = version, None
+            if (plugin := entry.resource_filter(alone=True)) is not None and totals is not None:
+                amounts = {name: n for name, n in call_plugin(plugin, "required_resources", pod).items() if n}
+                rows = np.array([table.resource_row(name) for name in amounts])
+                offered = table.allocatable[rows, : table.n] * totals.eligible
+                entry.request = version, (rows, np.array([*amounts.values()])[:, None], offered)
+        return entry.request[1]
 
     def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
         """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""

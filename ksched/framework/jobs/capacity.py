@@ -240,12 +240,17 @@ class Capacity:
         most = self.eligible(shape) * (1 if shape in self.apart else MANY)
         return most if limits is None else np.minimum(most, np.maximum(limits, 0))
 
-    @property
-    def is_one_pool(self) -> bool:
-        """Whether the totals alone tell what fits: there is one node, and any pod may use it and share it."""
-        if self.table.n != 1 or len(self._kinds) != 1 or self.shares_gpus or self.apart or self.means:
+    def is_pooled(self, free: Int64Array, totals: Int64Array) -> bool:
+        """Return whether the ``totals`` of ``free`` alone tell what fits, now and after any pods have ended.
+
+        That holds for one node that all pods may share, and for pods of one shape that leave no fragments.
+        """
+        if len(self._kinds) != 1 or self.shares_gpus or self.apart or self.means or free.min(initial=0) < 0:
             return False
-        return bool(self.eligible(0).item(0))
+        if not self.eligible(0).all() or (self.table.n != 1 and len(self.examples) > 1):
+            return False
+        request = self.requests[0]
+        return self.table.n == 1 or bool(count_fitting(free, request).sum() == count_fitting(totals[:, None], request))
 
     def fit(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False

@@ -18,6 +18,7 @@ TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
 FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
 FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
 """The type codes of the columns that a job is submitted with."""
+_TYPES = FIXED | {"expected_s": "d"}
 _CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since"), "q")
 _CHANGING |= dict.fromkeys(("admitted", "needed", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
@@ -57,6 +58,10 @@ class Row:
     def requested_s(self) -> float:
         return inf if (time := self._template.requested_run_s) is None else time
 
+    @property
+    def expected_s(self) -> float:
+        return time if (time := self.estimate_s) < inf else self.requested_s
+
 
 class Columns:
     """The listed rows by ascending ``ids``. A column is kept current from the time that it is first read."""
@@ -72,7 +77,7 @@ class Columns:
     def read(self, name: str, *, writable: bool = False) -> AnyArray:
         """Copy a column, so that a policy may keep it."""
         if (column := self._arrays.get(name)) is None:
-            code = FIXED.get(name) or _CHANGING[name]
+            code = _TYPES.get(name) or _CHANGING[name]
             column = self._arrays[name] = array(code, [getattr(row, name) for row in self._rows])
             if name in _CHANGING:
                 self._changing.append((name, column))

@@ -30,6 +30,8 @@ class Room:
         self._usage, self._nodes = capacity.table.logs[USAGE], capacity.table.logs[NODE]
         self._basis: object = None
         self._position = 0
+        self._totals: Int64Array = np.zeros(0, dtype=np.int64)
+        """By shape."""
         self.vacated: set[int] = set()
         self._planned: set[int] = set()
         """The nodes whose states may differ from the table's."""
@@ -160,7 +162,7 @@ class Room:
         _, self._examples, self._classes = np.unique(classes, return_index=True, return_inverse=True)
         self._columns: dict[int, int] = {}
         self._shapes: Int64Array = np.zeros(0, dtype=np.int64)
-        self._totals: Int64Array = np.full(len(self._capacity.requests), _UNCOUNTED)
+        self._totals = np.full(len(self._capacity.requests), _UNCOUNTED)
         fields = len(self.states[0]) if self.states else len(self._capacity.resources)
         self._amounts: Int64Array = np.zeros((fields + 2, 2 * len(self.states) + _SPARE_STATES), dtype=np.int64)
         """By state number: the state, whether it is of a vacated node with shared GPUs, and the node's class."""

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from operator import add, floordiv, itemgetter, sub
+from functools import lru_cache
+from operator import add, sub
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import MANY, NOWHERE, Capacity, Placement
+from ksched.framework.jobs.capacity import NOWHERE, Capacity, Placement
 from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.room import Room, State
 from ksched.tables.arrays import Int64Array
@@ -35,7 +36,7 @@ class NodeSearch(NamedTuple):
             return self._by_fitting(options, victims)
         counts, limits = room.counts(shapes[0]), options[0]
         if limits is not None:
-            counts = np.minimum(counts, limits := np.maximum(limits, 0))
+            counts = np.minimum(counts, np.maximum(limits, 0))
         total = room.total(shapes[0]) if limits is None else int(counts.sum())
         if total >= least:
             return room.fit(shapes, least, limits), []
@@ -69,25 +70,28 @@ class NodeSearch(NamedTuple):
     def _running_count(self, counts: Int64Array, total: int, limits: Int64Array | None) -> _Release:
         """Keep the ``total`` of ``counts`` as a cumulative sum, so that a victim costs only as much as it has pods."""
         states, step, shape = self.room.states, self.room.step, self.shapes[0]
-        requested = itemgetter(0, *[at for at, amount in enumerate(step(shape)) if amount])  # 0 counts pods
-        needs, nodes = requested(step(shape)), dict[int, tuple[State, int]]()
-        eligible, most = self.capacity.eligible(shape).item, 1 if shape in self.capacity.apart else MANY
+        request, nodes = step(shape), dict[int, tuple[State, int]]()
+        most, now = self.capacity.most(shape, limits).item, counts.item
 
         def release(pods: Placement, sign: int) -> int:
             nonlocal total
-            for node, other in zip(*pods, strict=True):
-                if node >= 0 and eligible(node):
-                    left, before = nodes.get(node) or (states[node], counts.item(node))
-                    left = tuple(map(add if sign > 0 else sub, left, step(other)))
-                    if left[0] > states[node][0]:
-                        count = min(most, *map(floordiv, requested(left), needs))
-                        count = max(count if limits is None else min(count, limits.item(node)), 0)
-                    else:  # on a node without victims, single GPU devices count too
-                        count = counts.item(node)
+            for node, other in zip(*pods):  # noqa: B905  # the keyword doubles the cost of this loop
+                if node >= 0:
+                    left, before = nodes.get(node) or (states[node], now(node))
+                    left, count = _freed(left, step(other), sign, request)
+                    # On a node without victims, single GPU devices count too.
+                    count = min(count, most(node)) if left[0] > states[node][0] else now(node)
                     nodes[node], total = (left, count), total + count - before
             return total
 
         return release
+
+
+@lru_cache(maxsize=4096)
+def _freed(state: State, step: State, sign: int, request: State) -> tuple[State, int]:
+    """Return a state after a ``step`` is given back or taken, and how many times it then has the ``request``."""
+    left = tuple(map(add if sign > 0 else sub, state, step))
+    return left, max(min([free // amount for free, amount in zip(left, request, strict=True) if amount]), 0)
 
 
 def _choose(victims: Iterable[Victim], least: int, release: _Release) -> list[Victim]:

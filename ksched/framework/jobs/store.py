@@ -116,6 +116,7 @@ class JobStore:
         self.priorities: set[int] = set()
         self.can_grow = False
         """Whether something creates the additional pods of elastic jobs."""
+        self.has_workers = False
         self.can_shrink = False
         """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
         self.start_overhead_s = 0.0
@@ -136,6 +137,7 @@ class JobStore:
             job = job or self._create(key, pod, now)
         elif not pod.is_current and WORKER_OF in pod.annotations:
             job.workers.add(pod.uid)
+            self.has_workers = True
         for pod in pods:
             job.pods[pod.uid], self.by_pod[pod.uid] = pod, job
             if job.required_labels:

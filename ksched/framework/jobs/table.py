@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import Any
 
 import numpy as np
@@ -109,11 +110,9 @@ class JobTable:
     @_Column
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
-        estimates = self.columns.read("estimate_s")
-        if np.count_nonzero(is_unknown := np.isinf(estimates)):
-            estimates = np.where(is_unknown, self.requested_s, estimates)
-            if np.count_nonzero(np.isinf(estimates)):
-                note("estimate", "estimated_run_s")
+        estimates = self.columns.read("expected_s")
+        if len(estimates) and estimates.item(estimates.argmax()) == inf:
+            note("estimate", "estimated_run_s")
         return estimates
 
     @_Column

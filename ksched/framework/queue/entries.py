@@ -38,7 +38,6 @@ class QueuedPod:
     """
 
     size = 1
-    attempts = 0
     plugins = _NO_PLUGINS
     gate = ""
     """The PreEnqueue plugin that holds it, if it is gated."""
@@ -68,7 +67,7 @@ class QueuedPod:
     """Whether that attempt timed out in Permit or met reservations of other pods, which may end without an event."""
 
     def __init__(self, pod: PodView, now: int) -> None:
-        self.pod = pod
+        self.pod, self.attempts = pod, pod.earlier_attempts
         self.queued_at = now
         self.first_seen = now
 

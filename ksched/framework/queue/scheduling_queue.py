@@ -217,8 +217,7 @@ class SchedulingQueue:
             self._sub_queue(cohort).remove(cohort)
         members.attempts[slots] += 1
         (members.rejections if plugins else members.errors)[slots] += 1
-        members.cycle[slots] = np.arange(self._cycle + 1, self._cycle + 1 + len(slots))
-        self._cycle += len(slots)
+        members.cycle[slots] = self._cycle = self._cycle + 1  # compared only with the cycles of single pods
         self._wait(Cohort(slots, now, key, plugins, self.position()), now)
 
     def _wait(self, entry: Entry, now: int) -> None:

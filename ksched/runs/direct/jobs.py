@@ -65,6 +65,7 @@ class TraceJob(Owner):
         "submission",
         "succeeded",
         "succeeded_rows",
+        "suspended_rows",
         "uid",
         "vacant",
     )
@@ -81,7 +82,7 @@ class TraceJob(Owner):
         self.run_ns = run_ns
         self.pods = {}
         self.succeeded: list[str] = []
-        self.succeeded_rows = array("q")
+        self.succeeded_rows, self.suspended_rows = array("q"), list[int]()
         self.vacant = list(range(MAX_PODS_PER_SYNC, len(run_ns))) if len(run_ns) > MAX_PODS_PER_SYNC else []
         """Indexes that need a pod."""
         self.failures = _NO_FAILURES
@@ -124,6 +125,13 @@ class TraceJob(Owner):
         """Take note of pods that have succeeded without being objects, by their rows in the table ``pods``."""
         self.last_success = self.controller.note_event(self)
         self.succeeded_rows.extend(numbers)
+
+    def row_suspended(self, index: int, number: int) -> None:
+        """Replace such a pod that a job policy has stopped, and delete it at the next sync."""
+        self.controller.note_event(self)
+        self.suspended_rows.append(number)
+        self.vacant.append(index)
+        self.controller.set_alarm(self)
 
 
 class Jobs:
@@ -260,7 +268,7 @@ class Jobs:
         concurrent = []
         for job, indexes in group:
             job.has_changed = False
-            if indexes or job.failed:
+            if indexes or job.failed or job.suspended_rows:
                 concurrent.append(self._pod_writes(job, indexes))
         if concurrent:
             for _ in zip_longest(*concurrent):
@@ -290,6 +298,8 @@ class Jobs:
             job.has_changed |= is_terminating(stored.pod)  # the status has counted it as such
             self._store.remove_finalizers(stored)
         job.failed.clear()
+        self._store.row_owner.purge(job.suspended_rows, self._kernel.now // 1000)
+        job.suspended_rows.clear()
 
 
 def _index(stored: StoredPod) -> int:

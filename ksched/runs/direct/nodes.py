@@ -50,7 +50,7 @@ class Nodes:
     def _sync(self, node: str) -> None:
         for stored in self._changed.pop(node):
             if isinstance(stored, PodRow):
-                self._store.row_owner.start([stored])
+                self._store.row_owner.sync(stored)
             elif stored.pod.metadata.deletion_timestamp is None:
                 if stored not in self._running:
                     self._start(stored, node)

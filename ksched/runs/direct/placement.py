@@ -199,7 +199,9 @@ class Placement(Dispatcher):
         scheduler, table, now, framework = self._scheduler, self._table, self._kernel.now, route.framework
         cycle = None if row is not None and not route.reserves else scheduler.first_cycle(framework, pod)
         if row is not None:
-            decision = Decision(pod, Outcome.SCHEDULED, now, 1, table.n, table.n, 0, table.node_names[row])
+            decision = Decision(
+                pod, Outcome.SCHEDULED, now, pod.earlier_attempts + 1, table.n, table.n, 0, table.node_names[row]
+            )
         else:
             assert cycle is not None
             if pod.gang is not None:

@@ -35,6 +35,8 @@ class Submission:
     """The pods of one arrival, for as long as they are rows.
 
     The first ``created`` of ``arrival.run_ns`` have had a pod. ``rows`` has those that have not ended, by position.
+    ``saved`` has the work that suspended replicas keep and the overhead of their next start (ns), and ``vacant`` those
+    that have no pod yet.
     ``first_replica`` is the row of the first position in the ledger.
     ``job`` is their controller, or None for bare pods, and ``name`` is their job's name in the results. They share
     ``labels`` and ``annotations``, except for the completion index if they are ``indexed``. ``build`` makes the object
@@ -43,7 +45,7 @@ class Submission:
 
     __slots__ = (
         *("admitted", "annotations", "arrival", "build", "created", "first_replica", "gang"),
-        *("indexed", "job", "labels", "name", "rows", "unfinished"),
+        *("indexed", "job", "labels", "name", "rows", "saved", "unfinished", "vacant"),
     )
 
     first_replica: int
@@ -61,6 +63,8 @@ class Submission:
         self.indexed = template.indexes is not None
         self.job: TraceJob | None = None
         self.rows: dict[int, PodRow] = {}
+        self.saved: dict[int, tuple[int, int]] = {}
+        self.vacant: set[int] = set()
         self.created = 0
         self.unfinished = len(arrival.run_ns)
 
@@ -78,7 +82,7 @@ class _WithIndex:
 
 
 class PodRow(PodView):
-    """A pod that has not been interrupted. It is also the view that the scheduler and its plugins have of the pod.
+    """A pod whose job has at most been suspended. It is also the view that the scheduler and its plugins have of it.
 
     The properties of :class:`PodView` that read the object are attributes here. Once the pod is ``stored`` as an
     object, this view follows the versions that the scheduler receives.
@@ -100,6 +104,8 @@ class PodRow(PodView):
     _start_unit = None
     started_ns = 0
     stored: StoredPod | None = None
+    resume_overhead: int | None = None
+    """Set when a job policy is about to stop it, and it can stay a row until then."""
 
     def __init__(
         self, submission: Submission, name: str, uid: str, index: int, position: int, number: int, now: int

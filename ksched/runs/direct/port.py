@@ -82,6 +82,10 @@ class DirectPort(ApiServerPort):
     def evict(self, victim: PodView, condition: Condition, done: Done) -> None:
         if self._lookup.every("poddisruptionbudgets", None):
             hand_over("a preemption depends on disruption budgets")
+        if type(victim) is PodRow and victim.resume_overhead is not None:
+            self._store.row_owner.evict(victim)
+            self._kernel.post(done, True, None)
+            return
         stored = self._find(victim)
         if stored is None:
             self._kernel.post(done, False, None)

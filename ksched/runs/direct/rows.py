@@ -1,6 +1,6 @@
-"""The life of a pod that nothing interrupts: it is created, bound, runs and succeeds without ever being an object.
+"""The life of a pod that is never an object: it is created, bound and runs, until it succeeds or is suspended.
 
-Anything else, such as an eviction or a nomination, first turns the pods of its job into objects
+Anything else, such as a preemption or a nomination, first turns the pods of its job into objects
 (:meth:`Rows.store_pod`). From then on they are in :mod:`.store`, and the ledger follows them as in the full model.
 """
 
@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.jobs.job import MAX_PODS_PER_SYNC
-from ksched.cluster.priorities import END
+from ksched.cluster.controllers.jobs.tracking import MAX_UNCOUNTED
+from ksched.cluster.priorities import END, KUBELET, SUBMIT
 from ksched.framework.cycle import first_tie_breaks
 from ksched.objects import Pod, PodSpec
 from ksched.objects.job_identity import POD_GROUP_LABEL
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
 
 _BATCH = 256
+_MAX_FUTILE = 10
+"""Suspensions without progress after which pods become objects, since only those can end a run that is stuck."""
 _NUMBER = attrgetter("number")
 
 
@@ -63,7 +66,7 @@ class Rows(RowOwner):
     ) -> None:
         self._kernel, self._clock, self._names = cluster.kernel, cluster.clock, cluster.api.names
         self._admission = cluster.api.admission
-        self._events = cluster.scheduler.events
+        self._events, self._client = cluster.scheduler.events, cluster.workload_client(cluster.api.client("trace"))
         self._store, self._nodes, self._jobs, self._ledger, self._log = store, nodes, jobs, ledger, recorder.pods
         self._by_uid: dict[str, PodRow] = {}
         self._gangs: dict[Gang, list[Submission]] = {}
@@ -108,10 +111,9 @@ class Rows(RowOwner):
             self._gangs.setdefault(gang, []).append(submission)
         if not template.is_bare:
             self._jobs.create(arrival.workload, template, arrival.run_ns, submission)
-        elif template.indexes is None:
-            self._create(submission, [arrival.workload], indexes)
         else:
-            self._create(submission, [f"{arrival.workload}-{index}" for index in indexes], indexes)
+            positions = range(submission.unfinished)
+            self._create(submission, [template.bare_name(arrival.workload, each) for each in positions], positions)
         return True
 
     def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
@@ -135,18 +137,21 @@ class Rows(RowOwner):
             self.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
-    def _create(self, submission: Submission, names: Iterable[str], indexes: Sequence[int]) -> None:
+    def _create(self, submission: Submission, names: Iterable[str], positions: Sequence[int]) -> None:
         """Create rows of one submission, and offer them to the scheduler."""
         by_name, by_uid, objects, new_uid = self._store.rows, self._by_uid, self._store.by_name, self._names.uid
-        now, position, number, rows = self._kernel.now, submission.created, self._log.count, []
-        for name, index in zip(names, indexes, strict=True):
+        now, indexes, number, rows = self._kernel.now, submission.arrival.indexes, self._log.count, []
+        for name, position in zip(names, positions, strict=True):
             if name in by_name or name in objects:
                 raise NeedsFullModel(f"two pods are named {name}")
-            row = PodRow(submission, name, new_uid(), index, position, number, now)
+            row = PodRow(submission, name, new_uid(), indexes[position], position, number, now)
             by_name[name] = by_uid[row.uid] = submission.rows[position] = row
             rows.append(row)
-            position, number = position + 1, number + 1
-        submission.created = position
+            number += 1
+        if submission.vacant:
+            submission.vacant.difference_update(positions)
+        else:
+            submission.created += len(rows)
         self._log.add(rows, now // 1000)
         for listener in self._ledger.on_change:
             listener()
@@ -168,15 +173,20 @@ class Rows(RowOwner):
         now = self._kernel.now
         self._log.started(rows, now // 1000)
         self._ledger.start(len(rows))
-        submission = run_ns = timer = None
+        submission = work = timer = None
         for row in rows:
-            if timer and row.submission is submission and submission.arrival.run_ns[row.position] == run_ns:
+            own = self._work_of(row)
+            if timer and row.submission is submission and own == work:
                 timer.args[0].append(row)
             else:
-                submission = row.submission
-                run_ns = submission.arrival.run_ns[row.position] or 0
-                timer = self._kernel.call_at(now + run_ns + self._overhead, self._exit, [row], priority=END)
+                submission, work = row.submission, own
+                timer = self._kernel.call_at(now + work[0] + work[1], self._exit, [row], priority=END)
             row.exit = timer
+
+    def _work_of(self, row: PodRow) -> tuple[int, int]:
+        """Return the work that is left for a pod, and the overhead of its start (ns)."""
+        run_ns, saved = row.submission.arrival.run_ns[row.position] or 0, row.submission.saved.get(row.position)
+        return (run_ns, self._overhead) if saved is None else (run_ns - saved[0], saved[1])
 
     def _exit(self, rows: list[PodRow]) -> None:
         if rows[0].stored is not None:
@@ -187,25 +197,89 @@ class Rows(RowOwner):
             row.is_current, row.exit = False, None
             del self._store.rows[row.name], self._by_uid[row.uid], submission.rows[row.position]
             positions.append(row.position)
-        run_ns = submission.arrival.run_ns[row.position] or 0
-        self._log.finished(rows, self._kernel.now // 1000, run_ns, self._overhead)
+        self._log.finished(rows, self._kernel.now // 1000, *self._work_of(row))
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
         if submission.job is not None:
             submission.job.rows_succeeded(map(_NUMBER, rows))
         submission.unfinished -= len(positions)
         if not submission.unfinished and (submission.job or submission.gang):
             self._release(submission)
-        self._events.rows_succeeded(rows)
+        self._events.rows_gone(rows, succeeded=True)
 
     def _release(self, submission: Submission) -> None:
         """Drop the references to a submission that has no rows any more."""
-        submission.rows = {}
+        submission.rows, submission.vacant = {}, set()
         if submission.job is not None:
             submission.job.submission = None
         if submission.gang is not None and (together := self._gangs.get(submission.gang)) is not None:
             together.remove(submission)
             if not together:
                 del self._gangs[submission.gang]
+
+    # -- suspension -----------------------------------------------------------------------------------------
+
+    def suspend(self, uids: Sequence[str], overhead: int) -> bool:
+        rows = [row for uid in uids if (row := self._by_uid.get(uid)) is not None and row.exit is not None]
+        if len(rows) < len(uids) or self._events.reads_leaving_pods:
+            return False
+        submission = rows[0].submission
+        gang, futile = submission.gang, self._ledger.futile_restarts
+        if submission.job is not None and len(submission.arrival.run_ns) >= MAX_UNCOUNTED:
+            return False
+        if submission.admitted.info.spec.termination_grace_period_seconds == 0:
+            return False  # they are removed before their kubelets stop them
+        if futile and any(futile[submission.first_replica + row.position] >= _MAX_FUTILE for row in rows):
+            return False
+        if gang is not None and (self._gangs[gang] != [submission] or len(rows) < submission.unfinished):
+            return False  # the rest of the gang may have to restart
+        for row in rows:
+            row.resume_overhead = overhead
+        return True
+
+    def evict(self, row: PodRow) -> None:
+        # Like an object, the row is updated twice, and its kubelet takes both changes in batches with others.
+        if (job := row.submission.job) is not None:
+            job.controller.note_event(job)
+        self._store.on_bound_pod(row, row.node_name)
+        self._kernel.post(self._terminate, row)
+
+    def _terminate(self, row: PodRow) -> None:
+        row.terminating = row.is_leaving = True
+        if (job := row.submission.job) is not None:
+            job.row_suspended(row.index, row.number)
+        self._store.on_bound_pod(row, row.node_name)
+
+    def sync(self, row: PodRow) -> None:
+        if row.resume_overhead is None:
+            self.start([row])
+        elif row.terminating and row.exit is not None:
+            row.exit.args[0].remove(row)
+            if not row.exit.args[0]:
+                row.exit.cancel()
+            row.exit = None
+            self._kernel.call_at(self._kernel.now, self._stopped, row, row.resume_overhead, priority=KUBELET)
+
+    def _stopped(self, row: PodRow, resume_overhead: int) -> None:
+        submission, position, now = row.submission, row.position, self._kernel.now
+        elapsed, row.is_current = now - row.started_ns, False
+        worked = max(elapsed - self._work_of(row)[1], 0)
+        del self._store.rows[row.name], self._by_uid[row.uid], submission.rows[position]
+        if saved := worked + submission.saved.get(position, (0, 0))[0]:
+            submission.saved[position] = saved, resume_overhead
+        submission.vacant.add(position)
+        self._log.suspended(row, now // 1000, worked, elapsed - worked)
+        replica = submission.first_replica + position
+        self._ledger.record_suspension(row, replica, self._work_of(row)[1], has_worked=worked > 0)
+        self._events.rows_gone([row], succeeded=False)
+        if submission.job is None:
+            self._log.purged_rows([row.number], now // 1000)
+            self._kernel.call_at(now, self._resubmit, submission, row.name, position, priority=SUBMIT)
+
+    def _resubmit(self, submission: Submission, name: str, position: int) -> None:
+        if submission.vacant:
+            self._create(submission, [name], [position])
+        else:  # its pods have become objects
+            self._client.resubmit(submission.arrival, position, lambda result, error: None)
 
     # -- objects --------------------------------------------------------------------------------------------
 
@@ -250,12 +324,18 @@ class Rows(RowOwner):
         self.enqueue()
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
-            self._ledger.follow(arrival, submission.first_replica, set(range(submission.created)) - rows.keys())
+            completed = set(range(submission.created)) - rows.keys() - submission.vacant
+            self._ledger.follow(arrival, submission.first_replica, completed)
+            for position in submission.saved.keys() - completed:
+                work = arrival.workload, arrival.indexes[position]
+                self._ledger.progress.restore(work, *submission.saved[position])
             for row in rows.values():
                 self._store_row(row, arrival.run_ns[row.position])
             self._release(submission)
 
     def _store_row(self, row: PodRow, run_ns: int | None) -> None:
+        if row.resume_overhead is not None:
+            raise NeedsFullModel(f"pods of {row.job} are stopped in different ways at once")
         row.is_current = False
         del self._by_uid[row.uid]
         row.stored = stored = StoredPod(row.submission.job, (row.workload, row.index), run_ns)

@@ -58,8 +58,14 @@ class RowOwner(CountedPods):
     def start(self, rows: list[PodRow]) -> None:
         """Start rows that have just been bound."""
 
+    def evict(self, row: PodRow) -> None:
+        """Stop a row that is being suspended."""
+
+    def sync(self, row: PodRow) -> None:
+        """React to a change of a bound row, as its kubelet does."""
+
     def purge(self, numbers: Iterable[int], t_us: int) -> None:
-        """Record that rows which had succeeded were deleted."""
+        """Record that rows which had ended were deleted."""
 
 
 class StoredPod:

@@ -21,7 +21,7 @@ from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
 from ksched.runs.jobs.logs import LossLog, ReplicaLog
 from ksched.runs.recording.pod_log import PodLog
-from ksched.tables import SpecInfo, compile_spec
+from ksched.tables import PodView, SpecInfo, compile_spec
 from ksched.tables.pod_view import completion_index
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
@@ -100,6 +100,10 @@ class CountedPods:
     def store_all(self) -> None:
         """Do so for all jobs."""
 
+    def suspend(self, uids: Sequence[str], overhead: int) -> bool:
+        """Return whether the pods of a job, which are about to be stopped, can save their work without objects."""
+        return False
+
 
 class JobLedger:
     """The jobs of one run. The attributes ``on_*`` are lists of listeners."""
@@ -115,9 +119,11 @@ class JobLedger:
         """Open replicas that are only counted: see :meth:`count`."""
         self.executing = 0
         """Those of them that are running."""
+        self.suspensions = 0
+        """How often their pods were suspended."""
         self.counted_pods = CountedPods()
-        self.futile_restarts: Counter[Replica] = Counter()
-        """Interruptions of each replica since it last saved work and since any replica ended."""
+        self.futile_restarts: Counter[int] = Counter()
+        """Interruptions of each replica, by row, since it last saved work and since any replica ended."""
         self.has_saved_work = False
         """Whether an attempt has saved work since this was last reset."""
         self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
@@ -283,12 +289,28 @@ class JobLedger:
 
     # -- attempts -------------------------------------------------------------------------------------------
 
-    def suspend(self, uid: str, overhead: int | None) -> None:
-        """Note that a pod is about to be stopped and will resume; see :meth:`WorkProgress.suspend`."""
-        self.counted_pods.store_pod(uid)
-        if uid in self.attempts:
-            self.attempts[uid].is_suspended = True
-            self.progress.suspend(uid, overhead)
+    def suspend(self, uids: Sequence[str], overhead: int | None) -> None:
+        """Note that the pods of a job are about to be stopped and will resume; see :meth:`WorkProgress.suspend`."""
+        if (overhead is not None or not self.progress.rules) and self.counted_pods.suspend(uids, overhead or 0):
+            return
+        for uid in uids:
+            self.counted_pods.store_pod(uid)
+            if uid in self.attempts:
+                self.attempts[uid].is_suspended = True
+                self.progress.suspend(uid, overhead)
+
+    def record_suspension(self, pod: PodView, replica: int, overhead: int, *, has_worked: bool) -> None:
+        """Note that the pod of a counted replica has stopped and saved its work, and resumes with an ``overhead``."""
+        self.executing -= 1
+        self.suspensions += 1
+        if has_worked:
+            self.futile_restarts.pop(replica, None)
+            self.has_saved_work = True
+        else:
+            self.futile_restarts[replica] += 1
+        self.losses.append(self._kernel.now // 1000, pod, interruptions.PREEMPTION.cause, overhead)
+        for listener in self.on_change:
+            listener()
 
     def interrupt(self, attempt: Attempt, cause: Interruption) -> None:
         """Record that a pod is being stopped before its end. The first cause counts."""
@@ -302,7 +324,7 @@ class JobLedger:
         if replica is None:
             return
         self.unsettled.add(replica)
-        self.futile_restarts[replica] += 1
+        self.futile_restarts[replica.row] += 1
         workload = self._workloads[replica.arrival.workload]
         if workload.vacant is not None:
             workload.vacant.append(replica)
@@ -439,14 +461,14 @@ class JobLedger:
     def _record_loss(self, attempt: Attempt, cause: Interruption | None) -> None:
         lost_ns = self.progress.lose(attempt.uid)
         if lost_ns is not None and cause is not None:
-            self.losses.append(self._kernel.now // 1000, attempt.pod, cause.cause, lost_ns)
+            self.losses.append(self._kernel.now // 1000, PodView(attempt.pod), cause.cause, lost_ns)
 
     def _record_work(self, uid: str, useful_ns: int, wasted_ns: int, stopped_ns: int | None) -> None:
         attempt = self.attempts.get(uid)
         if attempt is not None:
             self._pods.worked(attempt.row, useful_ns, wasted_ns, stopped_ns)
             if useful_ns and attempt.replica is not None:
-                self.futile_restarts.pop(attempt.replica, None)
+                self.futile_restarts.pop(attempt.replica.row, None)
                 self.has_saved_work = True
 
 

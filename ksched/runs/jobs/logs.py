@@ -14,12 +14,11 @@ import pyarrow as pa
 from ksched.accounting.arrays import nullable_floats
 from ksched.accounting.states import COMPLETED
 from ksched.accounting.tables import REQUESTS, job_table, replica_rows, replica_table
-from ksched.objects import CPU, Pod
+from ksched.objects import CPU
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
 from ksched.runs.recording.pod_log import requested
 from ksched.sim.kernel import SECOND
-from ksched.tables import SpecInfo, compile_spec
-from ksched.tables.pod_view import pairing_id
+from ksched.tables import PodView, SpecInfo
 from ksched.traces.replay import Arrival
 
 _GROWTH = 1024
@@ -135,12 +134,12 @@ class LossLog:
     def __init__(self) -> None:
         self._rows: list[tuple[int, str, str, str, float, float, float]] = []
 
-    def append(self, t_us: int, pod: Pod, cause: str, lost_ns: int) -> None:
+    def append(self, t_us: int, pod: PodView, cause: str, lost_ns: int) -> None:
         """Record the work that a pod's successor has to repeat."""
-        info, run_s = compile_spec(pod.spec), lost_ns / SECOND
+        info, run_s = pod.info, lost_ns / SECOND
         cpu_s = run_s * info.requests.get(CPU, 0) / 1000
         gpu_s = run_s * info.gpu.count * info.gpu.milli / 1000 if info.gpu else 0.0
-        self._rows.append((t_us, pod.key, pairing_id(pod.metadata.annotations, pod.key), cause, run_s, cpu_s, gpu_s))
+        self._rows.append((t_us, pod.key, pod.workload, cause, run_s, cpu_s, gpu_s))
 
     def to_arrow(self) -> pa.Table:
         """Build the table."""

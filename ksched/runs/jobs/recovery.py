@@ -80,7 +80,7 @@ class Recovery:
         return self._resubmit_rejected if is_refusal(cause.reason) else cause not in _FINAL
 
     def _backoff(self, replica: Replica) -> int:
-        excess = self._ledger.futile_restarts[replica] - _IMMEDIATE_RETRIES
+        excess = self._ledger.futile_restarts[replica.row] - _IMMEDIATE_RETRIES
         return min(SECOND << excess, _MAX_BACKOFF) if excess > 0 else 0
 
     def _pod_deleted(self, pod: Pod, t_us: int) -> None:

@@ -109,7 +109,7 @@ class RunEnd:
     def _makes_progress(self, replica: Replica) -> bool:
         ledger = self._ledger
         is_executing = replica.attempt is not None and ledger.progress.is_executing(replica.attempt.uid)
-        return is_executing and ledger.futile_restarts[replica] < MAX_FUTILE_RESTARTS
+        return is_executing and ledger.futile_restarts[replica.row] < MAX_FUTILE_RESTARTS
 
     def _expected_changes(self) -> Iterator[int]:
         """Yield times, past or future, of events after which an unsettled replica may get further."""
@@ -131,7 +131,9 @@ class RunEnd:
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)
         if restarts and restarts[0][1] >= MAX_FUTILE_RESTARTS and self._idle_checks >= _MAX_CHECKS_WHILE_RESTARTING:
-            problem = f"{restarts[0][0].arrival.workload} was interrupted {restarts[0][1]:,} times without progress"
+            row, count = restarts[0]
+            workload = next(each.arrival.workload for each in self._ledger.open_replicas() if each.row == row)
+            problem = f"{workload} was interrupted {count:,} times without progress"
         elif self._idle_checks >= MAX_IDLE_CHECKS:
             first = min(self._ledger.unsettled, key=lambda replica: replica.row)
             problem = f"{first.arrival.workload} was unfinished and no job had made progress for more than a day"

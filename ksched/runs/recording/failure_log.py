@@ -271,7 +271,8 @@ class CauseLog:
 
     def record_many(self, time_ns: int, pods: Int64Array, attempts: Int64Array, failures: Int64Array) -> None:
         """Record consecutive failed attempts of distinct pods."""
-        self.record_repeats(pods, attempts)
+        self._decisions.attempts += len(pods)
+        self._pod_log.retried(pods, attempts)
         causes = self._failures.cause[failures]
         new = ((self._latest.cause[pods] != causes) & (pods != _NONE) & (failures != SAME_CAUSE)).nonzero()[0]
         if len(new):
@@ -282,7 +283,7 @@ class CauseLog:
     def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
         """Record attempts of distinct pods that failed for the same cause as before."""
         self._decisions.attempts += len(pods)
-        self._pod_log.retried(pods, attempts)
+        self._pod_log.retried(pods, attempts, all_exist=True)  # only a scheduler without latencies reports these
 
     def finish(self) -> pa.Table:
         """Return the table ``events``, which has no rows."""

@@ -199,9 +199,9 @@ class PodLog:
         return self._t_scheduled[row], self._node[row]
 
     def placed(self, pods: Sequence[PodRow]) -> None:
-        """Record that the first attempts of pods have found nodes."""
+        """Record that pods have found nodes without the queue."""
         for pod in pods:
-            self._attempts[pod.number] = 1
+            self._attempts[pod.number] = pod.earlier_attempts + 1
 
     def started(self, pods: Sequence[PodRow], t_us: int) -> None:
         """Record that pods were bound and run at once."""
@@ -217,13 +217,18 @@ class PodLog:
         self.scheduled += count
 
     def finished(self, pods: Sequence[PodRow], t_us: int, useful_ns: int, wasted_ns: int) -> None:
-        """Record that the first attempts of replicas have done all their work."""
+        """Record that pods have done all the work of their replicas."""
         for pod in pods:
             row = pod.number
             self._t_end[row] = self._t_finished[row] = self._t_stopped[row] = t_us
             self._replica[row], self._useful_ns[row], self._wasted_ns[row] = pod.index, useful_ns, wasted_ns
             del self._row[pod.uid]
         self.running -= len(pods)
+
+    def suspended(self, pod: PodRow, t_us: int, useful_ns: int, wasted_ns: int) -> None:
+        """Record that a job policy has stopped a pod, which keeps its work."""
+        self.finished([pod], t_us, useful_ns, wasted_ns)
+        self._t_finished[pod.number], self._outcome[pod.number] = NEVER, PREEMPTION.outcome
 
     def succeeded(self, uid: str, t_us: int) -> None:
         """Record that a running pod has succeeded."""
@@ -304,9 +309,9 @@ class PodLog:
             if row is not None and self._t_end[row] == self._t_scheduled[row] == NEVER and row not in self._interrupted:
                 self._outcome.codes[row], self._reason.codes[row] = outcome, code
 
-    def retried(self, rows: Ints, attempts: Ints) -> None:
+    def retried(self, rows: Ints, attempts: Ints, *, all_exist: bool = False) -> None:
         """Record further attempts of pods that have failed before. A negative row is a pod that no longer exists."""
-        exists = self._have_not_ended(rows)
+        exists = slice(None) if all_exist else self._have_not_ended(rows)
         numbers(self._attempts)[rows[exists]] = attempts[exists]
 
     def change_reasons(self, rows: Ints, reasons: Ints) -> None:

@@ -38,7 +38,9 @@ class CapacityForecast:
         self._ends = now + (np.where(left > 0, left, US) if self.has_overrun else left)
         changes: list[Any] = [[now], self._ends, [inf]]
         held = (requests * plan.sizes[:, None]).take(running, 0)
-        steps = [self._capacity.totals(plan.free)[None], held]
+        self._free_now = plan.free
+        totals = self._capacity.totals(self._free_now)
+        steps = [totals[None], held]
         self.starts = np.full(len(requests), nan) if starts is None else starts
         if starts is not None:
             reserved = np.isfinite(starts).nonzero()[0]
@@ -50,7 +52,7 @@ class CapacityForecast:
         last = (times[:-1] < times[1:]).nonzero()[0]
         self._times: FloatArray = times[last]
         self._free: Int64Array = np.add.accumulate(np.concatenate(steps).take(order[:-1], 0)).take(last, 0)
-        self._is_one_pool = self._capacity.is_one_pool and not plan.has_domains and min(plan.free[:, 0].tolist()) >= 0
+        self._is_one_pool = not plan.has_domains and self._capacity.is_pooled(self._free_now, totals)
         self._released: dict[int, Int64Array] = {}
         self._fits: dict[tuple[int, int, int], bool] = {}
 
@@ -116,9 +118,9 @@ class CapacityForecast:
         ends, (rows, shapes) = self._releases
         count = int(ends.searchsorted(time, "right"))
         if count not in self._released:
-            released = self._released[count] = np.zeros_like(self._plan.free)
+            released = self._released[count] = np.zeros_like(self._free_now)
             self._capacity.add(released, Placement(rows[:count], shapes[:count]))
-        return self._plan.free + self._released[count]
+        return self._free_now + self._released[count]
 
     def _shapes(self, row: int) -> list[int]:
         size = self._plan.sizes.item(row)

@@ -122,6 +122,10 @@ class WorkProgress:
         run.left = run_ns - run.done + run.restart
         return run.left
 
+    def restore(self, work: Work, saved: int, overhead: int) -> None:
+        """Take over the ``saved`` work of a replica that was suspended, and the ``overhead`` of its next start."""
+        self._saved[work], self._resume_overheads[work] = saved, overhead
+
     def stop(self, uid: str) -> None:
         """Note that a pod's process has exited or received a signal."""
         run = self._runs.get(uid)

@@ -1,0 +1,64 @@
+"""Jobs that are suspended as rows give the tables of the full model, on random experiments with preemptive policies.
+
+``python -m tests.combinations.test_suspension FIRST STOP`` checks a range of seeds.
+"""
+
+import sys
+from collections import Counter
+from random import Random
+from unittest.mock import patch
+
+import pytest
+
+from ksched.runs.direct.rows import Rows
+
+from .features import FEATURES, draw_features, draw_scenario, refused_pair
+from .runner import check
+
+WANTED = {"crowd": 0.7, "gangs": 0.5, "on_preemption": 0.7, "job_overheads": 0.5, "bare_pods": 0.4, "no_decisions": 0.5}
+NEEDS_OBJECTS = {"run_time_model", "witness", "reader", "untimed", "gang_scheduling", "queue_order", "job_policy"}
+"""Features and groups under which pods are seldom rows, or that replace the preemptive policy."""
+
+
+def preemptive(seed):
+    """Draw a scenario in which a queue policy suspends jobs."""
+    rng = Random(seed)
+    features = ["direct", rng.choice(["srtf", "srtf", "las"])]
+    wanted = [name for name, probability in WANTED.items() if rng.random() < probability]
+    for name in [*wanted, *draw_features(seed, direct=True)]:
+        group = FEATURES[name].group
+        is_taken = name in features or (group and group in [FEATURES[other].group for other in features])
+        is_possible = FEATURES[name].needs in (None, *features) and not refused_pair([*features, name])
+        if is_possible and not (is_taken or {name, group} & NEEDS_OBJECTS):
+            features.append(name)
+    return draw_scenario(seed, features)
+
+
+def check_seed(seed, seen):
+    """Return the violations of a seed, and count the kinds of rows that were suspended."""
+    stopped = Rows._stopped
+
+    def counted(self, row, overhead):
+        submission = row.submission
+        seen.update(bare=submission.job is None, of_jobs=submission.job is not None, gangs=row.gang is not None)
+        seen.update(again=row.position in submission.saved, overheads=overhead > 0)
+        stopped(self, row, overhead)
+
+    with patch.object(Rows, "_stopped", counted):
+        return check(preemptive(seed)).violations
+
+
+@pytest.mark.parametrize("seeds", [range(12), pytest.param(range(12, 200), marks=pytest.mark.release)], ids=str)
+@pytest.mark.slow
+def test_suspended_rows_give_the_tables_of_the_full_model(seeds):
+    seen = Counter()
+    for seed in seeds:
+        assert check_seed(seed, seen) == {}, seed
+    assert all(seen[kind] for kind in ("bare", "of_jobs", "gangs", "again", "overheads")), seen
+
+
+if __name__ == "__main__":
+    suspended = Counter()
+    failures = {seed: found for seed in range(*map(int, sys.argv[1:])) if (found := check_seed(seed, suspended))}
+    print(dict(suspended), *failures.items(), sep="\n")
+    sys.exit(bool(failures))
