@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Set
 from dataclasses import dataclass, field
-from operator import attrgetter
 
 from ksched.objects import Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
@@ -17,9 +16,6 @@ from ksched.tables import PodView
 
 _Key = tuple[str, str | None]
 """The namespace and name of a gang."""
-_Member = tuple[str, int]
-"""The workload and completion index of a pod, which its replacement shares."""
-_member = attrgetter("workload", "index")
 
 
 @dataclass(slots=True)
@@ -38,11 +34,12 @@ class Gangs:
         self.version = 0
         """Changes with any member, and with any object that may define a quorum."""
         self._live: dict[_Key, _LivePods] = {}
-        self._succeeded: dict[_Key, set[_Member]] = {}
+        self._succeeded: dict[_Key, dict[str, set[int]]] = {}
+        """The completion indexes by workload, which a replacement shares with the pod that it replaces."""
 
     def succeeded(self, pod: PodView) -> int:
         """Return how many members of the pod's gang have succeeded."""
-        return len(self._succeeded.get(_key(pod), ()))
+        return sum(map(len, done.values())) if (done := self._succeeded.get(_key(pod))) else 0
 
     def leaving(self, pod: PodView) -> Set[str]:
         """Return the uids of the pods of its gang that still exist but are being evicted or deleted."""
@@ -77,9 +74,9 @@ class Gangs:
                 live.pending.pop(uid, None)
             else:
                 live.pending[uid] = None
-                if succeeded:
-                    succeeded.discard(_member(pod))  # it has to run again
-            if pod.is_leaving or (succeeded and _member(pod) in succeeded):
+                if succeeded and pod.workload in succeeded:
+                    succeeded[pod.workload].discard(pod.index)  # it has to run again
+            if pod.is_leaving or (succeeded and pod.index in succeeded.get(pod.workload, ())):
                 live.leaving.add(uid)
             elif live.leaving:
                 live.leaving.discard(uid)
@@ -102,12 +99,12 @@ class Gangs:
                 self._succeeded.pop(key, None)
 
     def record_success(self, *pods: PodView) -> None:
-        """Count pods of one gang that have succeeded, before or after they are removed."""
+        """Count pods of one gang and workload that have succeeded, before or after they are removed."""
         self.version += 1
         key = _key(pods[0])
         live = self._live.get(key)
         if live is not None or _is_from_trace(pods[0]):
-            self._succeeded.setdefault(key, set()).update(map(_member, pods))
+            self._succeeded.setdefault(key, {}).setdefault(pods[0].workload, set()).update([pod.index for pod in pods])
         if live is not None:  # or they would count twice
             live.leaving.update(pod.uid for pod in pods if pod.uid in live.bound or pod.uid in live.pending)
 

@@ -491,10 +491,12 @@ class NodeTable:
 
     def _hold_resources(self, rows: Sequence[int], info: SpecInfo, sign: int) -> None:
         _, step, amounts = self._held_by.get(info) or self._contribution(info)
-        held, states, step = self._held_rows, self.states.by_row, sign * step
+        for resource, amount in amounts:
+            held, change = self._held_rows[resource], sign * amount
+            for row in rows:
+                held[row] += change
+        states, step = self.states.by_row, sign * step
         for row in rows:
-            for resource, amount in amounts:
-                held[resource][row] += sign * amount
             states[row] += step
         self.priorities[info.priority] += sign * len(rows)
 

@@ -160,12 +160,15 @@ class Room:
     def _classify(self, classes: Int64Array, shapes: list[int]) -> None:
         """Count some shapes anew. Nodes of equal ``classes`` must admit the same of them."""
         _, self._examples, self._classes = np.unique(classes, return_index=True, return_inverse=True)
+        self._labels: list[tuple[int]] = [(number,) for number in self._classes.tolist()]
         self._columns: dict[int, int] = {}
         self._shapes: Int64Array = np.zeros(0, dtype=np.int64)
         self._totals = np.full(len(self._capacity.requests), _UNCOUNTED)
         fields = len(self.states[0]) if self.states else len(self._capacity.resources)
-        self._amounts: Int64Array = np.zeros((fields + 2, 2 * len(self.states) + _SPARE_STATES), dtype=np.int64)
-        """By state number: the state, whether it is of a vacated node with shared GPUs, and the node's class."""
+        self._amounts: Int64Array = np.zeros(
+            (fields + 1 + self._capacity.shares_gpus, 2 * len(self.states) + _SPARE_STATES), dtype=np.int64
+        )
+        """By state number: the state, whether the node is vacated if pods share GPUs, and the node's class."""
         self._counts: Int64Array = np.zeros((self._amounts.shape[1], _SPARE_SHAPES), dtype=np.int64)
         self._most: Int64Array = np.zeros((len(self._examples), _SPARE_SHAPES), dtype=np.int64)
         self._requests: Int64Array = np.zeros((2, len(self._capacity.resources), 1, _SPARE_SHAPES), dtype=np.int64)
@@ -174,44 +177,47 @@ class Room:
         for shape in shapes:
             self._add_shape(shape)
 
-    def _key(self, node: int) -> State:
-        return (*self.states[node], self._capacity.shares_gpus and node in self.vacated, self._classes.item(node))
+    def _keys(self, nodes: Iterable[int]) -> list[State]:
+        states, labels = self.states, self._labels
+        if self._capacity.shares_gpus:
+            return [(*states[node], node in self.vacated, *labels[node]) for node in nodes]
+        return [states[node] + labels[node] for node in nodes]
 
     def _renumber(self) -> None:
         """Forget the states that no node is in."""
         numbers: dict[State, int] = {}
-        ids = [numbers.setdefault(self._key(node), len(numbers)) for node in range(len(self.states))]
+        ids = [numbers.setdefault(key, len(numbers)) for key in self._keys(range(len(self.states)))]
         self._numbers, self._ids, self._changed = numbers, np.array(ids, dtype=np.intp), set[int]()
         self._by_resources = {}
         self._learn(list(numbers))
-        self._sums: Int64Array = self._counts[self._ids, : len(self._shapes)].sum(0)
-        self._totals[self._shapes] = self._sums
+        self._sums: Int64Array = self._counts[self._ids].sum(0)
+        self._totals[self._shapes] = self._sums[: len(self._shapes)]
 
     def _update(self) -> None:
         """Move the nodes that have changed to the counts of their new states."""
         if not self._changed:
             return
-        numbers, ids, new, moves = self._numbers, self._ids.data, [], dict[int, int]()
+        numbers, ids, new, entered, left = self._numbers, self._ids.data, [], [], []
         if len(numbers) + len(self._changed) > len(self._counts):
             self._renumber()
             return
-        for node in self._changed:
-            if (number := numbers.get(key := self._key(node))) is None:
+        for node, key in zip(self._changed, self._keys(self._changed), strict=True):
+            if (number := numbers.get(key)) is None:
                 number = numbers[key] = len(numbers)
                 new.append(key)
-            if (before := ids[node]) != number:
-                ids[node], moves[number], moves[before] = number, moves.get(number, 0) + 1, moves.get(before, 0) - 1
+            if ids[node] != number:
+                left.append(ids[node])
+                entered.append(number)
+                ids[node] = number
         self._changed.clear()
         if new:
             self._learn(new)
-        if moves and (width := len(self._shapes)):
-            for number, nodes in moves.items():
-                if nodes:
-                    counts = self._counts[number, :width]
-                    (np.add if nodes > 0 else np.subtract)(
-                        self._sums, counts if abs(nodes) == 1 else counts * abs(nodes), self._sums
-                    )
-            self._totals[self._shapes] = self._sums
+        if len(entered) == 1:
+            self._sums += self._counts[entered[0]] - self._counts[left[0]]
+        elif entered and sorted(entered) != sorted(left):
+            self._sums += np.add.reduce(self._counts.take(entered, 0) - self._counts.take(left, 0))
+        if entered:
+            self._totals[self._shapes] = self._sums[: len(self._shapes)]
 
     def _learn(self, keys: list[State]) -> None:
         """Count all shapes for the states that were numbered last."""
@@ -228,18 +234,17 @@ class Room:
             self._classify(2 * self._classes + (most > 0), [*self._columns, shape])
             return
         if column == self._counts.shape[1]:
-            self._counts, self._most, self._requests = (
-                grown(each, 2 * column) for each in (self._counts, self._most, self._requests)
+            self._counts, self._most, self._requests, self._sums = (
+                grown(each, 2 * column) for each in (self._counts, self._most, self._requests, self._sums)
             )
         request = capacity.requests[shape]
         self._requests[:, :, 0, column] = np.maximum(request, 1), (request == 0) * MANY
         self._columns[shape], self._most[:, column] = column, most[self._examples]
         self._shapes = np.append(self._shapes, shape)
         self._count(slice(len(self._numbers)), slice(column, column + 1))
-        self._sums = np.append(self._sums, self._counts[self._ids, column].sum())
         if len(self._totals) < len(capacity.requests):
             self._totals = grown(self._totals, len(capacity.requests), _UNCOUNTED)
-        self._totals[shape] = self._sums[column]
+        self._totals[shape] = self._sums[column] = self._counts[self._ids, column].sum()
 
     def _count(self, states: slice, columns: slice) -> None:
         amounts, (divisors, unused) = np.maximum(self._amounts[:, states, None], 0), self._requests[..., columns]

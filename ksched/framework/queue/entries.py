@@ -38,6 +38,7 @@ class QueuedPod:
     """
 
     size = 1
+    attempts = 0
     plugins = _NO_PLUGINS
     gate = ""
     """The PreEnqueue plugin that holds it, if it is gated."""

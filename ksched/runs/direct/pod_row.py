@@ -44,7 +44,7 @@ class Submission:
     """
 
     __slots__ = (
-        *("admitted", "annotations", "arrival", "build", "created", "first_replica", "gang"),
+        *("admitted", "annotations", "arrival", "build", "created", "first_replica", "gang", "gang_min"),
         *("indexed", "job", "labels", "name", "rows", "saved", "unfinished", "vacant"),
     )
 
@@ -60,6 +60,7 @@ class Submission:
         self.gang = gang
         self.labels, self.annotations = template.metadata
         self.name = self.annotations.get(JOB_ANNOTATION) or self.annotations.get(GANG) or arrival.workload
+        self.gang_min = 1 if gang is None else int(self.annotations[GANG_MIN])
         self.indexed = template.indexes is not None
         self.job: TraceJob | None = None
         self.rows: dict[int, PodRow] = {}
@@ -132,7 +133,7 @@ class PodRow(PodView):
         if submission.gang is None:
             self.gang = None
         else:
-            self.gang, self.gang_min = submission.annotations[GANG], int(submission.annotations[GANG_MIN])
+            self.gang, self.gang_min = submission.annotations[GANG], submission.gang_min
         if not submission.indexed:
             self.labels, self.annotations = submission.labels, submission.annotations
         elif submission.job is None:

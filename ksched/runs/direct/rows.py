@@ -112,8 +112,8 @@ class Rows(RowOwner):
         if not template.is_bare:
             self._jobs.create(arrival.workload, template, arrival.run_ns, submission)
         else:
-            positions = range(submission.unfinished)
-            self._create(submission, [template.bare_name(arrival.workload, each) for each in positions], positions)
+            names = [arrival.workload] if template.indexes is None else [f"{arrival.workload}-{n}" for n in indexes]
+            self._create(submission, names, range(len(names)))
         return True
 
     def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
@@ -169,18 +169,18 @@ class Rows(RowOwner):
         self._log.purged_rows(numbers, t_us)
 
     def start(self, rows: list[PodRow]) -> None:
-        """Start pods that have just been bound. Neighbours of one submission that end together share a timer."""
+        """Start pods that have just been bound. Neighbours that end together share a timer until they are suspended."""
         now = self._kernel.now
         self._log.started(rows, now // 1000)
         self._ledger.start(len(rows))
-        submission = work = timer = None
+        submission = run_ns = timer = None
         for row in rows:
-            own = self._work_of(row)
-            if timer and row.submission is submission and own == work:
+            if timer and row.submission is submission and submission.arrival.run_ns[row.position] == run_ns:
                 timer.args[0].append(row)
             else:
-                submission, work = row.submission, own
-                timer = self._kernel.call_at(now + work[0] + work[1], self._exit, [row], priority=END)
+                submission = row.submission
+                run_ns = None if submission.saved else submission.arrival.run_ns[row.position]
+                timer = self._kernel.call_at(now + sum(self._work_of(row)), self._exit, [row], priority=END)
             row.exit = timer
 
     def _work_of(self, row: PodRow) -> tuple[int, int]:
@@ -192,11 +192,11 @@ class Rows(RowOwner):
         if rows[0].stored is not None:
             self._nodes.exit(rows[0].stored)
             return
-        submission, positions = rows[0].submission, []
+        submission, by_name, by_uid = rows[0].submission, self._store.rows, self._by_uid
         for row in rows:
             row.is_current, row.exit = False, None
-            del self._store.rows[row.name], self._by_uid[row.uid], submission.rows[row.position]
-            positions.append(row.position)
+            del by_name[row.name], by_uid[row.uid], submission.rows[row.position]
+        positions = [row.position for row in rows]
         self._log.finished(rows, self._kernel.now // 1000, *self._work_of(row))
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
         if submission.job is not None:
