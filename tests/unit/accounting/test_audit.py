@@ -64,3 +64,91 @@ def test_work_is_checked_to_a_millisecond(work, message):
     audit(tables_of((0, 10, {"useful_s": 10 + (work - 10) / 4})), submitted=1)
     with pytest.raises(AccountingError, match=message):
         audit(tables_of((0, 10, {"useful_s": work})), submitted=1)
+
+
+def changed(tables, name, **columns):
+    """Replace whole columns of one table, named as in :func:`table`."""
+    found = tables[name]
+    new = table(
+        dict.fromkeys(columns), [dict(zip(columns, row, strict=True)) for row in zip(*columns.values(), strict=True)]
+    )
+    for key in new.column_names:
+        found = found.drop_columns(key).append_column(key, new[key])
+    return tables | {name: found}
+
+
+TWO = tables_of((2, 10, {}), (5, 20, {"node": "n1"}))
+
+
+@pytest.mark.parametrize(
+    ("name", "columns", "message"),
+    [
+        ("jobs", {"replicas": [1, 2]}, "2 replicas were submitted, but the jobs with a state have 3"),
+        ("jobs", {"state": ["completed", None]}, "2 replicas were submitted, but the jobs with a state have 1"),
+        ("jobs", {"job": ["j0", "other"]}, "2 replicas were submitted"),
+        ("jobs", {"state": ["completed", "deleted"]}, "j1 has another state than its replicas"),
+        ("replicas", {"state": ["completed", "deleted"]}, "j1 has another state than its replicas"),
+        ("replicas", {"job": ["j1", "j1"]}, "j0 has another state than its replicas"),
+        ("jobs", {"wait_s": [0, -1e-6]}, "j1 has a negative wait"),
+        ("jobs", {"state": ["killed", "failed"], "reason": ["Why", None]}, "j1 was lost without a reason"),
+        ("pods", {"t_finished": [10, None]}, "j1 has a replica whose state contradicts its pods"),
+        ("replicas", {"state": ["completed", "deleted"]}, "j1 has a replica whose state contradicts its pods"),
+        ("replicas", {"nominal_s": [8, None]}, "j1 completed without receiving its work"),
+        ("pods", {"wasted_s": [0.0009, 0.0011]}, "j1 worked for longer than it had a node"),
+        ("pods", {"t_end": [10, 4], "useful_s": [8, 0], "wasted_s": [0, 0.0011]}, "j1 worked for longer"),
+    ],
+)
+def test_each_contradiction_is_named_with_its_job(name, columns, message):
+    audit(TWO, submitted=None)
+    with pytest.raises(AccountingError, match=message):
+        audit(changed(TWO, name, **columns), submitted=None)
+
+
+@pytest.mark.parametrize("submitted", [1, 3])
+def test_every_submitted_replica_is_accounted_for(submitted):
+    for counts in ([1, 1], [1, submitted - 1]):
+        with pytest.raises(AccountingError, match=f"{submitted} replicas were submitted"):
+            audit(changed(TWO, "jobs", replicas=counts), submitted=submitted)
+
+
+def test_pods_that_do_not_run_at_nominal_speed_may_do_more_work():
+    audit(changed(TWO, "pods", wasted_s=[5, 5]), submitted=2, nominal_speed=False)
+
+
+def test_a_replica_may_miss_or_exceed_its_work_by_exactly_the_tolerance():
+    tables = changed(tables_of((0, 0, {}), (0, 0, {})), "replicas", nominal_s=[0, 0.001])
+    audit(changed(tables, "pods", useful_s=[0.001, 0]), submitted=2)
+
+
+def test_jobs_that_have_not_started_or_ended_pass():
+    submitted = [{"job": name, "workload": name, "t_submit": 3} for name in "abc"]
+    submitted[2] |= {"t_end": 9, "state": "deleted"}
+    pods = [attempt(3, 4, useful_s=20), attempt(3, None, job="c", workload="c", t_end=9)]
+    replicas = replicas_of(submitted, pods)
+    audit(TWO | {"pods": table(POD, pods), "replicas": replicas, "jobs": job_table(replicas)}, submitted=3)
+
+
+@pytest.mark.parametrize(
+    "absent",
+    [{"node": "unlisted"}, {"reason": "OutOfcpu"}, {"t_stopped": 3}, {"t_stopped": 2}, {"t_running": None}],
+    ids=str,
+)
+@pytest.mark.parametrize("node", ["n0", "n1"])
+def test_a_pod_that_did_not_run_on_a_node_neither_takes_nor_frees_its_capacity(node, absent):
+    full = {"node": node, "cpu_milli": 4000}
+
+    def audit_with_last_absent(*runs):
+        pods = tables_of(*runs[:-1], (*runs[-1][:2], runs[-1][2] | absent))["pods"]
+        audit(tables_of(*runs) | {"pods": pods}, submitted=len(runs))
+
+    audit_with_last_absent((0, 9, full), (3, 9, full | {"cpu_milli": 9000}))
+    with pytest.raises(AccountingError, match="4,001 of 4,000 millicores at 2 s"):
+        audit_with_last_absent((0, 3, full), (2, 3, full | {"cpu_milli": 1}), (3, 9, full))
+
+
+def test_without_kubelets_a_pod_takes_capacity_from_its_binding():
+    tables = tables_of((0, 9, {"gpu_milli": 1000}), (3, 20, {"gpu_milli": 1, "t_running": 9}))
+    tables["nodes"] = table(NODE, [{"gpu_count": 0, "cpu_milli": 1}, {"gpu_count": 1}])
+    audit(tables, submitted=2)
+    with pytest.raises(AccountingError, match="1,001 of 1,000 milli-GPUs at 3 s"):
+        audit(tables, submitted=2, kubelets=False)

@@ -1,7 +1,10 @@
 """Pods summed into replicas and jobs."""
 
+import random
+
 import numpy as np
 import pyarrow as pa
+import pytest
 
 from ksched.accounting.arrays import NEVER, Groups, encoded, positions
 from ksched.accounting.tables import job_table, replica_rows
@@ -94,3 +97,54 @@ def test_groups_of_a_text_and_a_number_are_distinct_pairs():
     groups = Groups.of(pa.array(list("aabbcca")), np.array([2, 0, 1, 0, 2, 0, 2]))
     assert (groups.codes.tolist(), groups.count) == ([0, 1, 2, 3, 4, 5, 0], 6)
     assert positions(pa.array(["b", "x", None]), pa.array(["a", "b"])).tolist() == [1, -1, -1]
+
+
+@pytest.mark.parametrize("largest", [1, 2, 3, 6, 7])
+def test_every_pair_of_a_text_and_a_number_is_its_own_group(largest):
+    texts, numbers = zip(*((text, number) for text in "abcde" for number in range(largest + 1)), strict=True)
+    assert Groups.of(pa.array(texts), np.array(numbers)).codes.tolist() == list(range(len(texts)))
+
+
+def test_no_rows_are_no_groups():
+    groups = Groups.of(pa.array([], pa.string()))
+    assert (groups.codes.tolist(), groups.count, len(job_table(replicas_of([], [])))) == ([], 0, 0)
+
+
+def random_job(rng, name):
+    """Draw a job's replicas, each with attempts that may overlap, and that may end after the replica or the run."""
+    for number in rng.sample([0, 1, 2, 2**31 - 1], rng.randint(1, 3)):
+        keys = {"job": name, "workload": name, "replica": number}
+        state, now = rng.choice([None, "completed", "completed", "deleted", "killed", "failed"]), rng.randrange(30)
+        replica = keys | {"t_submit": now, "state": state, "t_end": state and rng.randrange(now, 100)}
+        pods = []
+        for _ in range(rng.randrange(4)):
+            now += rng.randrange(20)
+            bound = rng.choice([None, now, now + 7, replica["t_end"]])
+            pods.append(attempt(now, bound, t_end=rng.choice([None, now + 5, now + 30]), **keys))
+        yield replica | {"nominal_s": rng.randrange(50)}, pods
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_waits_and_times_equal_a_count_second_by_second(seed):
+    rng = random.Random(seed)
+    drawn = [one for name in range(25) for one in random_job(rng, f"j{name}")]
+    replicas = replicas_of([replica for replica, _ in drawn], [pod for _, pods in drawn for pod in pods])
+    by_job = {}
+    for (replica, pods), found in zip(drawn, values(replicas, "wait_s", "t_start", "restarts"), strict=True):
+        end, served = 100 if replica["t_end"] is None else replica["t_end"], 0
+        for pod, following in zip(pods, [*pods[1:], {"t_create": 999}], strict=False):
+            if pod["t_scheduled"] is not None:
+                served += len(range(pod["t_scheduled"], min(end, pod["t_end"] or 999, following["t_create"])))
+        starts = [pod["t_scheduled"] for pod in pods if pod["t_scheduled"] in range(end + 1)]
+        assert found == (end - replica["t_submit"] - served, min(starts, default=None), len(pods[1:]))
+        by_job.setdefault(replica["job"], []).append(replica | {"started": bool(starts)})
+    jobs = job_table(replicas)
+    for name, submit, nominal, state, jct in values(jobs, "job", "t_submit", "nominal_s", "state", "jct_s"):
+        own = by_job[name]
+        assert submit == min(one["t_submit"] for one in own)
+        assert nominal == max(one["t_submit"] + one["nominal_s"] for one in own) - submit
+        if lost := [one for one in own if one["state"] in ("killed", "failed")]:
+            assert state == min(lost, key=lambda one: one["t_end"])["state"]
+        is_done = all(one["state"] == "completed" and one["started"] for one in own)
+        assert jct == (max(one["t_end"] for one in own) - submit if is_done else None)
+    assert values(jobs, "t_submit") == sorted(values(jobs, "t_submit"))

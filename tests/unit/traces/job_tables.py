@@ -1,0 +1,51 @@
+"""Small job tables, and what their import reports."""
+
+import numpy as np
+
+from ksched.errors import InputError
+from ksched.traces import from_jobs
+from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, NODE_COLUMNS, assign
+from tests.unit.messages import Mentions
+
+S = 1_000_000
+MIB, GIB = 2**20, 2**30
+T = 1_772_442_000
+"""2 March 2026, 09:00 UTC."""
+NODES = {"name": ["n"], "count": [4], "cpu": [64], "mem_gb": [128], "gpu": [8]}
+REFUSED = "refused"
+
+
+def imported(columns, /, nodes=None, **options):
+    """Import jobs that, unless ``columns`` say otherwise, are submitted at 0 and run for a minute."""
+    n = max((len(cells) for cells in columns.values() if isinstance(cells, list)), default=1)
+    runs = {} if any(name.startswith("run") for name in columns) else {"run_s": 60}
+    jobs = {"submit": [0] * n, **runs, **columns}
+    return from_jobs({name: cells for name, cells in jobs.items() if cells is not None}, nodes, **options)
+
+
+def matched(columns, *, nodes=False, **units):
+    """Return a table's rows, and its columns by meaning."""
+    rows = rows_of(columns, (), called="jobs")
+    return rows, assign(rows, NODE_COLUMNS if nodes else JOB_COLUMNS, {}, units)
+
+
+def column(table, name, unit=1):
+    return [cell if cell is None or unit == 1 else cell / unit for cell in table[name].to_pylist()]
+
+
+def noted(source, *facts):
+    """Return whether a note of a trace or of rows mentions the facts."""
+    return Mentions(*facts) in list(source.notes)
+
+
+def outcome(function, /, *arguments, **options):
+    """Return a function's result, or REFUSED if it raises InputError."""
+    try:
+        return function(*arguments, **options)
+    except InputError:
+        return REFUSED
+
+
+def array(*values):
+    return np.array(values, dtype=float)
