@@ -9,6 +9,7 @@ from enum import EnumType
 from pathlib import Path
 
 import pytest
+from pydantic import BaseModel
 
 from tests.released.interface import interface
 from tests.released.signatures import incompatibilities, signature
@@ -51,7 +52,10 @@ def test_released_calls_still_bind(path: Path) -> None:
     for name, released in json.loads(path.read_text()).items():
         module, _, attribute = name.partition(":")
         __import__(module, fromlist=attribute.split(".")[:1])
-        current = signature(value := pkgutil.resolve_name(name))
+        value = pkgutil.resolve_name(name)
+        if isinstance(value, type) and issubclass(value, BaseModel):
+            value.model_rebuild()  # a model that has not been used yet has no signature
+        current = signature(value)
         if isinstance(value, EnumType):  # its signature is that of the Python version
             continue
         if released is not None and (current is None or any(incompatibilities(released, current))):
