@@ -110,7 +110,7 @@ def test_an_eviction_is_told_from_the_loss_of_a_node(components, expected, evide
     ],
 )
 def test_the_state_and_work_of_a_single_pod(pod, state, end, useful, wasted):
-    tables = derive([pod])
+    tables = derive([pod | {"pod": "default/a-0"}])
     assert values(tables["replicas"], "state", "t_end", "useful_s", "wasted_s") == [(state, end, useful, wasted)]
     assert values(tables["pods"], "t_finished") == [(end if state == "completed" else None,)]
     assert values(derive([pod], timed=False)["replicas"], "useful_s", "wasted_s") == [(0, 0)]

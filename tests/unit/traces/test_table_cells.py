@@ -346,3 +346,7 @@ def test_intervals_are_durations_unless_they_count_months():
     assert plain(pa.array([(3, 2, 5), (0, 1, 7), None], kind)).to_pylist() == ["3 months 2d5ns", "1d7ns", None]
     for kind in (pa.null(), pa.large_string(), pa.string_view()):
         assert plain(pa.array([None], kind)).type == pa.string()
+
+
+def test_dates_with_different_offsets():
+    assert times(["2026-03-02T11:00:00+02:00", "2026-03-02T10:00:00+01:00"]) == [T, T]

@@ -1,7 +1,6 @@
 """The values at which the import of a job table changes its reading, from both sides."""
 
 import json
-import zipfile
 from datetime import UTC, datetime
 
 import pyarrow as pa
@@ -12,9 +11,7 @@ from ksched.errors import InputError
 from ksched.traces import from_jobs
 from ksched.traces.jobs.table_files import as_parquet
 from ksched.traces.jobs.usual_columns import UNITS
-
-S = 1_000_000
-NODES = {"name": ["n"], "count": [4], "cpu": [64], "mem_gb": [128], "gpu": [8]}
+from tests.unit.traces.job_tables import NODES, S, workbook
 
 
 def pods(trace, name):
@@ -182,25 +179,6 @@ def test_a_table_in_memory_reads_the_same_from_its_stored_form(tmp_path):
     stored = pq.read_schema(tmp_path / "jobs.parquet")
     assert stored.types == [pa.int64(), pa.duration("ms"), pa.string()]
     assert pods(from_jobs(tmp_path / "jobs.parquet"), "run_us") == [1_500_000, 250_000]
-
-
-def workbook(path, *rows):
-    """Write a sheet of numeric and text cells."""
-    kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
-    cell = {True: '<c t="str"><v>{}</v></c>', False: "<c><v>{}</v></c>"}
-    body = "".join(f"<row>{''.join(cell[isinstance(one, str)].format(one) for one in row)}</row>" for row in rows)
-    with zipfile.ZipFile(path, "w") as book:
-        for name, role, target in (
-            ("_rels/", "officeDocument", "xl/workbook"),
-            ("xl/_rels/workbook.xml", "worksheet", "a"),
-        ):
-            link = f'<Relationship Id="r" Type="{kind}/{role}" Target="{target}.xml"/>'
-            book.writestr(f"{name}.rels", f"<Relationships>{link}</Relationships>")
-        book.writestr(
-            "xl/workbook.xml", f'<workbook xmlns:r="{kind}"><sheets><sheet name="a" r:id="r"/></sheets></workbook>'
-        )
-        book.writestr("xl/a.xml", f"<worksheet><sheetData>{body}</sheetData></worksheet>")
-    return path
 
 
 @pytest.mark.parametrize(

@@ -464,3 +464,32 @@ def test_the_manifest(tmp_path):
 )
 def test_placement_syntax(name, text, expected):
     assert outcome(parse_placement, name, text) == expected
+
+
+def test_the_last_job_may_be_an_array_too():
+    assert column(imported({"job": list("abb"), "start": [1, 2, 3]}).workloads, "name") == ["a", "b_0", "b_1"]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "name", "inferred", "literal"),
+    [
+        ({"job": "a", "attempt": [1, 2]}, "attempt", [0, 1], [1, 2]),
+        ({"start": [1, None], "run_s": [5, None], "state": ["done", "killed"]}, "run_us", [5 * S], [5 * S, None]),
+        ({"submit": [99], "start": 0}, "t_start", [None], [0]),
+        ({"job": "a", "start": [1, 2]}, "workload_id", [0, 1], [0, 0]),
+        ({"nodes": [2], "gpu": 16}, "gpu_count", [8, 8], [16, 16]),
+        ({"start": 0, "end": [600], "run": 10}, "run_us", [600 * S], [10 * S]),
+        ({"start": 40, "end": [100], "run_s": 100}, "run_us", [60 * S], [100 * S]),
+        ({"end": [1], "run_s": 60}, "t_end", [60 * S], [S]),
+        ({"cpu": [1], "memory": 500}, "memory_b", REFUSED, [500 * GIB]),
+        ({"cpu": [1, -1]}, "cpu_milli", [1000, None], REFUSED),
+        ({"NNodes": [2], "JobID": 1}, "index", [0, 1], [0]),
+        ({"plan_cpu": [100], "plan_gpu": 100}, "gpu_count", [1], [0]),
+    ],
+    ids=str,
+)
+def test_nothing_is_inferred_for_the_reader_of_a_published_format(jobs, name, inferred, literal):
+    assert outcome(lambda: column(imported(jobs, NODES).pods, name)) == inferred
+    trace = outcome(imported, jobs, NODES, manifest={"importer": "mine"})
+    assert (trace if trace == REFUSED else column(trace.pods, name)) == literal
+    assert trace == REFUSED or all("never start" in note or "differs" in note for note in trace.manifest.notes)

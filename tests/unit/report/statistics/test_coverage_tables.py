@@ -120,3 +120,15 @@ def test_the_command_prints_three_tables(monkeypatch, capsys, arguments, rounds,
         [[name, str(n), *["95 / 80"] * 3, "2.5%"] for name in coverage.QUEUES for n in (8, 16)],
     ]
     assert [table[1][0].count("|") + 1 for table in tables] == [len(table[0]) for table in tables]
+
+
+def test_an_interval_that_ends_at_the_truth_covers_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coverage, "_draws", lambda *_: {"SJF": np.ones(9), "FIFO": np.ones(9)})
+    assert coverage.draw_coverage("", "SJF", 8, rounds=2, seed=0) == (1, 1, 0)
+
+
+def test_the_bootstrap_has_999_resamples_named_after_their_round(monkeypatch: pytest.MonkeyPatch) -> None:
+    calls = []
+    monkeypatch.setattr(coverage, "mean_interval", lambda _, **options: calls.append(options) or (0, 0, ""))
+    assert coverage.interval_coverage(DISTRIBUTIONS[0], 5, "BCa", rounds=2) == (1, 0)
+    assert calls == [{"key": f"1/normal/5/{i}", "resamples": 999, "method": "BCa"} for i in (0, 1)]

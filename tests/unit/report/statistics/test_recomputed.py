@@ -401,3 +401,25 @@ def test_the_typical_change_of_nothing_counts_nothing():
     assert signed_ranks.typical_change([1, 3], [3, 3], offset=1).estimate == exactly(100 * (math.sqrt(0.5) - 1))
     assert [signed_ranks.fewest_replicates(alpha=alpha) for alpha in (0.05, 1 / 16, 0.0626)] == [6, 6, 5]
     assert signed_ranks.fewest_replicates() == 6
+
+
+@pytest.mark.parametrize(
+    "result",
+    [
+        s.PairedDifference(0),
+        s.power_note([], []),
+        s.enough([], 1),
+        signed_ranks.TypicalChange(),
+        s.RankComparison(*[0] * 9),
+    ],
+    ids=lambda result: type(result).__name__,
+)
+def test_results_are_immutable(result):
+    with pytest.raises(AttributeError):
+        result.p = 1
+
+
+@pytest.mark.parametrize("changes", [[0, 0, 0, 0, 0.25], [-0.25, 0, 0, 0, 0], [-3, 0, 0, 0, 7], [0] * 5, [2] * 5])
+def test_counted_walsh_averages_hit_ties_exactly(monkeypatch, changes):
+    monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
+    assert signed_ranks.typical_change(changes, [0] * 5).estimate == changes[2]
