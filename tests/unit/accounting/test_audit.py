@@ -152,3 +152,7 @@ def test_without_kubelets_a_pod_takes_capacity_from_its_binding():
     audit(tables, submitted=2)
     with pytest.raises(AccountingError, match="1,001 of 1,000 milli-GPUs at 3 s"):
         audit(tables, submitted=2, kubelets=False)
+
+
+def test_a_pod_that_never_had_a_node_may_work_for_the_tolerance():
+    audit(changed(tables_of((0, 0, {})), "pods", t_scheduled=[None], wasted_s=[0.001]), submitted=1)

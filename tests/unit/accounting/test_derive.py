@@ -172,3 +172,9 @@ def test_a_pod_that_was_deleted_before_its_node_was_evicted(removed, outcome):
     found = derive(pods, config=config, nodes=nodes)["pods"]
     assert found["outcome"].to_pylist() == [outcome, "evicted", "failed" if removed else "evicted", "bound"]
     assert derive(pods, config=config)["pods"]["outcome"].to_pylist() == ["evicted"] * 3 + ["bound"]
+
+
+def test_an_interrupted_pod_without_a_recorded_loss_wastes_all_its_work():
+    pods = [attempt(0, 0, outcome="preempted", t_deleted=20), attempt(30, 30, t_finished=80)]
+    found = derive(pods, losses=table(LOSS, [{"pod": "other"}]))["pods"]
+    assert values(found, "useful_s", "wasted_s") == [(0, 20), (50, 0)]

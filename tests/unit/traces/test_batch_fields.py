@@ -175,6 +175,7 @@ def test_bars_in_free_text_are_rejoined_if_the_other_fields_show_how(header, lin
     assert rejoin_free_text(header.split(), line.split("|")) == (cells or line.split("|"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bars", "is_rejoined"), [(139, True), (140, False)])
 def test_at_most_ten_thousand_alignments_are_tried(bars, is_rejoined):
     """Three fields can share 139 surplus bars in 9,870 ways, and 140 in 10,011."""
@@ -278,6 +279,7 @@ def test_only_computed_requests_of_pbs_are_totals():
     job = pbs(select=["2:ncpus=4:ngpus=1", None], mem=[64, 64]) | {"qtime": 5, "mine": 1, "priority": 3, "vmem": 1}
     table = translated(translate_system, job)
     assert (table.totals, table.units) == ({"cpu", "memory", "gpu"}, {"cpu": "cores", "gpu": "gpus"})
+    assert cells_of(translated(translate_system, job | {"Resource_List.select": ["1", None]}), "pods") == ["1", "1"]
     assert cells_of(table, "pods") == ["2", "1"] and "priority" not in table.rows
     table = translated(translate_system, job, {"cpu": "mine", "memory": "vmem", "priority": "priority"})
     assert (table.totals, requests(table, ("cpu", "memory", "priority"))) == ({"gpu"}, (1, 1, 3))

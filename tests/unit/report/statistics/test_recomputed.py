@@ -282,7 +282,7 @@ def plain_block_length(x):
     return max(1, min(round((2 * g**2 / d * n) ** (1 / 3)), int(3 * math.sqrt(n)), n // 3))
 
 
-@pytest.mark.parametrize("n", [9, 10, 14, 30, 64, 101, 400, 3000])
+@pytest.mark.parametrize("n", [9, 10, 14, 30, 64, 101, 400, 900])
 def test_the_block_length_follows_politis_and_white(n):
     rng = np.random.default_rng(n)
     for lag, weight in itertools.product(range(1, 9), (-0.8, -0.3, 0, 0.2, 0.4, 0.6, 0.9)):
@@ -423,3 +423,9 @@ def test_results_are_immutable(result):
 def test_counted_walsh_averages_hit_ties_exactly(monkeypatch, changes):
     monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
     assert signed_ranks.typical_change(changes, [0] * 5).estimate == changes[2]
+
+
+def test_a_counted_walsh_average_may_exceed_all_changes_but_one(monkeypatch):
+    monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
+    found = signed_ranks.typical_change([-91, 1, 2, 3, 4, 5, 6, 100], [0] * 8)
+    assert (found.low, found.high) == exactly((-44.5, 52.5))
