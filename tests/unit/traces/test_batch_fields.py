@@ -263,7 +263,9 @@ def pbs(**asked):
         (pbs(select="3:ncpus=5:mem=2gb:ngpus=2+mem=7mb"), (4, 16, 6 * GIB + 7 * MIB, 6)),
         (pbs(select="3"), (3, 3, None, None)),
         (pbs(nodes="3:ppn=5:gpus=2+host", ncpus=1, pmem="3kw"), (4, 16, 16 * 3 * 8192, 6)),
-        (pbs(nodes="3", procs=7, mem="1.5mb", ngpus=1), (3, 7, 1.5 * MIB, 1)),
+        (pbs(nodes="3", procs=7, mem="1.5mb", ngpus=1), (3, 10, 1.5 * MIB, 1)),
+        (pbs(nodes="1", procs=7), (1, 7, None, None)),
+        (pbs(nodes="2", procs=7), (2, 9, None, None)),
         (pbs(nodect=2, nodes="3", ncpus=9, mem="5w"), (2, 9, 40, None)),
         (pbs(nodect=2, ncpus=9) | {"unique_node_count": 5, "total_execution_slots": 1}, (5, 1, None, None)),
         (pbs(ncpus=2, mem=1), (None, 2, None, None)),
@@ -299,8 +301,8 @@ def test_grid_engine_sizes_in_lower_case_are_decimal(category, expected):
     job = {"slots": [3], "qname": "a", "category": category}
     table = translated(translate_system, job)
     assert requests(table, ("memory", "gpu", "time_limit")) == expected
-    assert noted(table.rows, "per slot") == bool(expected[0])
-    assert not noted(translated(translate_system, job, {"memory": ""}).rows, "per slot")
+    assert noted(table.rows, "memory", "per slot") == bool(expected[0])
+    assert not noted(translated(translate_system, job, {"memory": ""}).rows, "memory", "per slot")
 
 
 def test_grid_engine_states_names_and_parts():
@@ -332,8 +334,8 @@ def test_a_systems_unit_holds_for_its_own_column(columns, units, expected):
 
 
 def test_shares_of_gpus():
-    table = translated(translate_system, {"num_gpu": [2, 2, 1], "gpu_milli": [250, 0, 1000], "cpu_milli": 1})
-    assert cells_of(table, "gpu") == ["0.5", "2", "1"]
+    table = translated(translate_system, {"num_gpu": [1, 2, 1, 0], "gpu_milli": [250, 250, 0, 250], "cpu_milli": 1})
+    assert cells_of(table, "gpu") == ["0.25", "2", "1", "0"]
 
 
 @pytest.mark.parametrize(
@@ -374,13 +376,43 @@ def test_an_expression_of_htcondor_is_replaced_by_what_was_provisioned(asked, pr
     assert not noted(translated(translate_system, job, {"memory": ""}).rows, "expressions")
 
 
+GRID_JOB = {"qname": "a", "slots": 2, "category": "gpu=1"}
+CONDOR_JOB = {"QDate": 5, "ClusterId": 1, "RemoteWallClockTime": 1}
+LSF_JOB = {"numProcessors": 4, "numExHosts": 1, "maxNumProcessors": 5}
+ALIBABA_TASK = {"plan_cpu": 1, "plan_mem": 1, "create_timestamp": 0, "modify_timestamp": 1}
+
+
+@pytest.mark.parametrize(
+    ("job", "meaning", "fact", "certain"),
+    [
+        (GRID_JOB, "gpu", "per job", [{"slots": 1}, {"category": "gpu=0"}]),
+        (CONDOR_JOB, "run", "all runs", [{"NumJobStarts": 1}, {"NumJobStarts": 0}, {"RemoteWallClockTime": 0}]),
+        (
+            CONDOR_JOB | {"NumJobStarts": 2},
+            "run",
+            "all runs",
+            [{"JobCurrentStartDate": 7, "JobStatus": 3, "EnteredCurrentStatus": 7}],
+        ),
+        (LSF_JOB, "cpu", "range", [{"maxNumProcessors": 4}, {"maxNumProcessors": 3}, {"numAllocSlots": 1}]),
+        (LSF_JOB | {"numAllocSlots": 0}, "cpu", "range", []),
+        (ALIBABA_TASK, "run", "include the wait", [{"start_time": 1}, {"modify_timestamp": 0}]),
+        (pbs(mem="1kw") | {"qtime": 5}, "memory", "a word", [{"Resource_List.mem": "1kb"}]),
+    ],
+)
+def test_an_uncertain_reading_warns_unless_the_row_or_an_option_settles_it(job, meaning, fact, certain):
+    assert noted(translated(translate_system, [job]).rows, "warning", fact)
+    assert not noted(translated(translate_system, [job], {meaning: ""}).rows, fact)
+    for fields in certain:
+        assert not noted(translated(translate_system, [job | fields]).rows, fact), fields
+
+
 def read(path, text=None):
     if text is not None:
         path.write_text(text, encoding="utf-8")
     return rows_of(path, (), called="jobs")
 
 
-PBS = "03/02/2026 09:01:05;{};{};ctime=5 a='x y'\n"
+PBS = "03/02/2026 09:01:05;{};{};ctime=5 end=9 a='x y'\n"
 GRID = "all.q:n1:lab:ann:fit:7:sge:0:1772442000:1772442005:1772442065:0:0:60" + ":0" * 25
 
 

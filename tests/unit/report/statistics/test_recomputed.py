@@ -428,4 +428,4 @@ def test_counted_walsh_averages_hit_ties_exactly(monkeypatch, changes):
 def test_a_counted_walsh_average_may_exceed_all_changes_but_one(monkeypatch):
     monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
     found = signed_ranks.typical_change([-91, 1, 2, 3, 4, 5, 6, 100], [0] * 8)
-    assert (found.low, found.high) == exactly((-44.5, 52.5))
+    assert (found.low, found.high) == exactly((-44, 52))
