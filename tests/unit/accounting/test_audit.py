@@ -156,3 +156,8 @@ def test_without_kubelets_a_pod_takes_capacity_from_its_binding():
 
 def test_a_pod_that_never_had_a_node_may_work_for_the_tolerance():
     audit(changed(tables_of((0, 0, {})), "pods", t_scheduled=[None], wasted_s=[0.001]), submitted=1)
+
+
+def test_a_pod_frees_exactly_what_it_held():
+    with pytest.raises(AccountingError, match="4,001 of 4,000 millicores at 5 s"):
+        audit(tables_of((0, 5, {}), (5, 9, {"cpu_milli": 4001})), submitted=2)

@@ -406,6 +406,11 @@ def test_an_uncertain_reading_warns_unless_the_row_or_an_option_settles_it(job, 
         assert not noted(translated(translate_system, [job | fields]).rows, fact), fields
 
 
+@pytest.mark.parametrize(("hosts", "pods"), [([1, 1], None), ([1, 2], ["1", "2"])])
+def test_only_parallel_jobs_of_htcondor_have_several_pods(hosts, pods):
+    assert cells_of(translated(translate_system, CONDOR_JOB | {"MinHosts": hosts}), "pods") == pods
+
+
 def read(path, text=None):
     if text is not None:
         path.write_text(text, encoding="utf-8")

@@ -350,3 +350,9 @@ def test_intervals_are_durations_unless_they_count_months():
 
 def test_dates_with_different_offsets():
     assert times(["2026-03-02T11:00:00+02:00", "2026-03-02T10:00:00+01:00"]) == [T, T]
+
+
+@pytest.mark.parametrize("first", ["13.03.2026", "13 Mar 2026"])
+def test_the_first_date_gives_the_format_of_the_others(first):
+    with pytest.raises(InputError, match="row 2"):
+        times([first, f"{first} 09:00"])

@@ -70,7 +70,7 @@ def test_each_repair_of_a_time_is_counted_and_marked():
 def test_only_a_job_without_a_run_time_and_a_start_counts_its_wait():
     trace = imported({"submit": [0, 2, 4], "end": [9, 9, None], "run_s": [5, None, 30]})
     assert (trace.manifest.changes[NO_START], trace.manifest.t_end_us) == (1, 34 * S)
-    assert imported({"run_s": [0]}).manifest.t_end_us == 0
+    assert imported({"run_s": [0, None]}).manifest.t_end_us == 0
 
 
 @pytest.mark.parametrize(
