@@ -15,21 +15,27 @@ PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
 BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
 SIZES = ("500", "1000", "5000")
 
-REPLAY_ROWS = {
-    "philly": "Philly, 82,247 jobs on 552 nodes",
-    "philly-all": "the same with every decision stored",
-    "philly-contended": "the same jobs on 46 nodes",
-    "million": "Alibaba 2018 on 4,034 nodes",
-    "steady": "jobs of 288 shapes on 200 nodes",
-    "steady-more-jobs": "ten times the jobs",
-    "steady-more-nodes": "ten times the nodes",
-    "mixed": "such jobs overloading 50 nodes",
+CONTENDED_ROWS = {
+    "philly-own": "Philly, 82,247 jobs on 46 nodes, under a job policy of three lines",
+    "philly-shortest": "the same under `ShortestJobFirst`",
+    "philly-preemptive": "under `ShortestRemainingTime`",
+    "philly-contended": "under the default profile",
+    "busy": "jobs of 288 shapes on 40 full nodes, under the policy of three lines",
+    "busy-more-jobs": "ten times the jobs",
+    "busy-more-nodes": "ten times the nodes, and arrivals ten times as fast",
+    "busy-more-shapes": "ten times the shapes",
+    "mixed": "such jobs overloading 50 nodes, under the default profile",
     "mixed-own-policy": "the same with README's policy, which is not `node_local`",
     "burst-1000-none": "burst of 1,000 jobs",
     "burst-10000-none": "ten times the jobs",
     "burst-1000-all": "burst of 1,000 jobs with every decision stored",
     "burst-1000-full-model": "the same with `full_model: true`",
     "quickstart": "the quickstart, runs and report",
+}
+IDLE_ROWS = {
+    "philly": "Philly on its 552 nodes",
+    "philly-all": "the same with every decision stored",
+    "million": "Alibaba 2018 on 4,034 nodes",
 }
 
 KUBE_SCHEDULER: dict[str, tuple[int, int | None]] = {
@@ -76,7 +82,8 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
     rates = figures["decisions_per_second"]
     return {
         "machine": "{cpu}, one core; Python {python}, numpy {numpy}.\n".format(**figures["machine"]),
-        "replays": _replays(read(REPLAYS)),
+        "replays": _replays(read(REPLAYS), CONTENDED_ROWS),
+        "idle": _replays(read(REPLAYS), IDLE_ROWS),
         "scenarios": _table(
             ["scenario", "500 nodes", "1,000 nodes", "5,000 nodes", "kube-scheduler, 5,000", "sampling"],
             ([name, *(f"{by_size[size]:,}" for size in SIZES), *_upstream(name)] for name, by_size in rates.items()),
@@ -90,18 +97,18 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
     }
 
 
-def _replays(figures: dict[str, Any]) -> str:
+def _replays(figures: dict[str, Any], rows: dict[str, str]) -> str:
     def row(name: str) -> list[str]:
         run = figures[name]
         return [
-            REPLAY_ROWS[name],
+            rows[name],
             f"{run['pods']:,}",
             f"{run['attempts']:,}",
             f"{run['cpu_s']:,.1f} s",
             f"{run['memory_mib']:,} MiB",
         ]
 
-    return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, REPLAY_ROWS))
+    return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, rows))
 
 
 def _upstream(name: str) -> list[str]:

@@ -32,6 +32,16 @@ class BusyFirst:
     def score(self, cycle, pod, nodes):
         return 100 * (nodes.free("cpu") < nodes.allocatable("cpu"))
 """
+SHORTEST = """
+import numpy as np
+
+class Shortest:
+    name = "Shortest"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.fill(np.argsort(jobs.estimate_s, kind="stable"))
+"""
+OWN_ORDER, RESUME = {"plugins": ["shortest.py:Shortest"]}, {"on_preemption": "resume"}
 
 
 class Workload(NamedTuple):
@@ -42,14 +52,18 @@ class Workload(NamedTuple):
 
 
 WORKLOADS = {
+    "philly-own": Workload("philly-contended", policy=OWN_ORDER),
+    "philly-shortest": Workload("philly-contended", policy={"plugins": ["ShortestJobFirst"]}),
+    "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
+    "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
+    "busy-more-jobs": Workload("busy-100000-40-288", policy=OWN_ORDER),
+    "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
+    "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
     **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
     **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
     "burst-1000-full-model": Workload("burst-1000", "all", cluster={"full_model": True}),
     "mixed": Workload("mixed-4000-50"),
     "mixed-own-policy": Workload("mixed-4000-50", policy={"score": {"busy_first.py:BusyFirst": 1}}),
-    "steady": Workload("mixed-20000-200"),
-    "steady-more-jobs": Workload("mixed-200000-200"),
-    "steady-more-nodes": Workload("mixed-20000-2000"),
     "philly": Workload("philly"),
     "philly-all": Workload("philly", "all"),
     "philly-contended": Workload("philly-contended"),
@@ -82,13 +96,23 @@ def burst(jobs: int) -> tuple[pd.DataFrame, pd.DataFrame]:
 
 
 def mixed(jobs: int, nodes: int) -> tuple[pd.DataFrame, pd.DataFrame]:
-    """Return jobs of 288 shapes and nodes of four kinds. The jobs overload 50 nodes, and do not wait on 200."""
+    """Return jobs of 288 shapes and nodes of four kinds. The jobs overload 50 nodes."""
     random, rows = np.random.default_rng(1), np.arange(nodes)
     table = pd.DataFrame({"job": range(jobs), "submit": random.exponential(3.3, jobs).cumsum().round(3)})
     table["cpu"], table["mem_gb"] = random.choice([0.5, 1, 2, 3, 4, 6, 8, 12, 16], jobs), random.integers(1, 33, jobs)
     table["run"] = random.lognormal(6, 1, jobs).round(3)
     sizes = {"cpu": np.where(rows % 2, 32, 16), "mem_gb": np.where(rows % 3, 64, 128)}
     return table, pd.DataFrame({"name": [f"n{i:02}" for i in rows], **sizes})
+
+
+def busy(jobs: int, nodes: int, shapes: int) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return jobs that request about as much as equal nodes can run, so that the queue neither empties nor grows."""
+    random = np.random.default_rng(1)
+    table = pd.DataFrame({"job": range(jobs), "submit": random.exponential(130 / nodes, jobs).cumsum().round(3)})
+    table["cpu"] = random.choice([1, 2, 3, 4, 5, 6, 8, 12, 16], jobs)
+    table["mem_gb"] = random.integers(1, shapes // 9 + 1, jobs) * 288 / shapes
+    table["run"] = random.lognormal(6, 1, jobs).round(3)
+    return table, pd.DataFrame({"name": [f"n{i:03}" for i in range(nodes)], "cpu": 32, "mem_gb": 96})
 
 
 def prepare_trace(name: str, source: Path, folder: Path) -> None:
@@ -99,8 +123,8 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
             command(source, folder, "traces", *arguments, "-o", output)
 
     kind, *sizes = name.split("-")
-    if kind in ("burst", "mixed"):
-        jobs, nodes = (burst if kind == "burst" else mixed)(*map(int, sizes))
+    if generate := {"burst": burst, "mixed": mixed, "busy": busy}.get(kind):
+        jobs, nodes = generate(*map(int, sizes))
         jobs.to_csv(folder / "jobs.csv", index=False)
         nodes.to_csv(folder / "nodes.csv", index=False)
         traces("import", "jobs.csv", "--nodes", "nodes.csv")
@@ -123,6 +147,8 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
         decisions = "counted" if source != ROOT and workload.decisions == "none" else workload.decisions
         expand = "workloads" if name == "million" else "pods"
         trace = {"path": workload.trace, "replay": {"mode": "timestamp", "expand": expand, "decisions": decisions}}
+        if "plugins" in workload.policy:
+            trace["replay"]["estimates"] = "run-time"
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
         arguments = ["run", "experiment.yaml"]
@@ -158,6 +184,7 @@ def main() -> None:
         for source in filter(None, (baseline, ROOT)):
             subprocess.run([sys.executable, "-m", "compileall", "-q", "ksched", "plugins"], cwd=source, check=True)
         (folder / "busy_first.py").write_text(BUSY_FIRST)
+        (folder / "shortest.py").write_text(SHORTEST)
         for name in options.only:
             figures = measure(name, baseline, folder)
             page.REPLAYS.write_text(json.dumps(page.read(page.REPLAYS) | {name: figures}, indent=2) + "\n")

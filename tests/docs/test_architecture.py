@@ -1,12 +1,18 @@
-"""ARCHITECTURE.md has every package, and its functions are where it says."""
+"""ARCHITECTURE.md has every package, its functions are where it says, and pods take the route that it describes."""
 
 from __future__ import annotations
 
 import ast
 import re
+import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
+
+from ksched.experiments.file import load_experiment
+from ksched.experiments.plan import make_plan
+from ksched.runs.simulation import simulate
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
@@ -24,3 +30,28 @@ def test_a_function_to_read_is_where_the_page_says(name: str, path: str) -> None
     for part in name.split("."):
         found = next(node.body for node in found if getattr(node, "name", None) == part)
     assert found
+
+
+def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> None:
+    route = [name for name, _ in FUNCTIONS[:8]]
+    spec = make_plan(load_experiment(ROOT / "experiments" / "quickstart" / "experiment.yaml")).selected[0]
+    calls: Counter[str] = Counter()
+    ahead = list(route)
+    pods = dict.fromkeys(("Placement.bypass", "Rows.start", "Rows._exit"), 0)
+
+    def count(frame, event, argument):
+        if event == "call" and (name := frame.f_code.co_qualname) in route:
+            calls[name] += 1
+            if ahead[:1] == [name]:
+                ahead.pop(0)
+            if name in pods:
+                pods[name] += len(frame.f_locals.get("pods") or frame.f_locals["rows"])
+
+    sys.setprofile(count)
+    try:
+        output = simulate(spec, lambda done, total: None)
+    finally:
+        sys.setprofile(None)
+    assert not ahead
+    counts = [*pods.values(), calls["DirectChoice.row"], calls["StateTotals.refresh"]]
+    assert min(counts) > 0.6 * len(output.tables["pods"]), (pods, calls)

@@ -46,7 +46,7 @@ class Room:
             self._basis, self.states = basis, self._read(None)
             self._by_resources: dict[int, State] = {}
             self._steps: dict[int, State] = {}
-            self._classify(np.zeros(self._table.n, dtype=np.int64), [])
+            self._forget_shapes()
         else:
             rows.update(touched.tolist() if isinstance(touched, np.ndarray) else touched)
             self._reread(rows)
@@ -79,7 +79,7 @@ class Room:
         """Return what a pod of a shape takes from a state."""
         if (step := self._steps.get(shape)) is None:
             request = self._capacity.requests[shape].tolist()
-            step = self._steps[shape] = (*request, *[0] * (len(self.states[0]) - len(request)))
+            step = self._steps[shape] = (*request, *[0] * (self._width - len(request)))
         return step
 
     def add(self, placement: Placement, sign: int = 1) -> None:
@@ -157,25 +157,34 @@ class Room:
 
     # -- counting -------------------------------------------------------------------------------------------
 
-    def _classify(self, classes: Int64Array, shapes: list[int]) -> None:
-        """Count some shapes anew. Nodes of equal ``classes`` must admit the same of them."""
-        _, self._examples, self._classes = np.unique(classes, return_index=True, return_inverse=True)
-        self._labels: list[tuple[int]] = [(number,) for number in self._classes.tolist()]
+    def _forget_shapes(self) -> None:
+        nodes, resources = len(self.states), len(self._capacity.resources)
+        self._width = len(self.states[0]) if nodes else resources
+        self._classes: Int64Array = np.zeros(nodes, dtype=np.int64)
+        """Nodes of one class admit the same shapes. ``_examples`` has a node of each."""
+        self._examples = self._classes[:1].copy()
+        self._labels: list[tuple[int]] = [(0,)] * nodes
         self._columns: dict[int, int] = {}
         self._shapes: Int64Array = np.zeros(0, dtype=np.int64)
         self._totals = np.full(len(self._capacity.requests), _UNCOUNTED)
-        fields = len(self.states[0]) if self.states else len(self._capacity.resources)
-        self._amounts: Int64Array = np.zeros(
-            (fields + 1 + self._capacity.shares_gpus, 2 * len(self.states) + _SPARE_STATES), dtype=np.int64
-        )
+        fields, states = self._width + 1 + self._capacity.shares_gpus, 2 * nodes + _SPARE_STATES
+        self._amounts: Int64Array = np.zeros((fields, states), dtype=np.int64)
         """By state number: the state, whether the node is vacated if pods share GPUs, and the node's class."""
-        self._counts: Int64Array = np.zeros((self._amounts.shape[1], _SPARE_SHAPES), dtype=np.int64)
+        self._counts: Int64Array = np.zeros((states, _SPARE_SHAPES), dtype=np.int64)
         self._most: Int64Array = np.zeros((len(self._examples), _SPARE_SHAPES), dtype=np.int64)
-        self._requests: Int64Array = np.zeros((2, len(self._capacity.resources), 1, _SPARE_SHAPES), dtype=np.int64)
+        self._requests: Int64Array = np.zeros((2, resources, 1, _SPARE_SHAPES), dtype=np.int64)
         """Divisors, and what is added to the quotients of resources that a shape does not request."""
         self._renumber()
-        for shape in shapes:
-            self._add_shape(shape)
+
+    def _split_classes(self, nodes: Int64Array) -> None:
+        """Move some nodes from each of their classes to a new one."""
+        split, first, numbers = np.unique(self._classes[nodes], return_index=True, return_inverse=True)
+        self._classes[nodes] = len(self._examples) + numbers
+        self._examples = np.concatenate([self._examples, nodes[first]])
+        self._most = np.concatenate([self._most, self._most[split]])
+        for node in nodes.tolist():
+            self._labels[node] = (self._classes.item(node),)
+            self._changed.add(node)
 
     def _keys(self, nodes: Iterable[int]) -> list[State]:
         states, labels = self.states, self._labels
@@ -227,12 +236,10 @@ class Room:
             self._count(states, slice(len(self._shapes)))
 
     def _add_shape(self, shape: int) -> None:
+        capacity, column, most = self._capacity, len(self._shapes), self._capacity.most(shape)
+        if len(differing := (most[self._examples][self._classes] != most).nonzero()[0]):
+            self._split_classes(differing)
         self._update()
-        capacity, column = self._capacity, len(self._shapes)
-        most = capacity.most(shape)
-        if np.count_nonzero(most[self._examples][self._classes] != most):
-            self._classify(2 * self._classes + (most > 0), [*self._columns, shape])
-            return
         if column == self._counts.shape[1]:
             self._counts, self._most, self._requests, self._sums = (
                 grown(each, 2 * column) for each in (self._counts, self._most, self._requests, self._sums)
