@@ -153,10 +153,12 @@ def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: BaseExc
 
 
 def _last_line(plugin: Any, error: BaseException) -> str:
-    """Return the innermost traceback location in the plugin's own file."""
-    file = getattr(sys.modules.get(type(plugin).__module__), "__file__", None)
-    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == file]
-    return f" ({Path(str(file)).name}:{lines[-1]})" if lines else ""
+    """Return the innermost traceback location in the file or notebook cell of the plugin's class."""
+    codes = (getattr(inspect.unwrap(one), "__code__", None) for one in vars(type(plugin)).values() if callable(one))
+    files = {code.co_filename for code in codes if code is not None}
+    files.add(getattr(sys.modules.get(type(plugin).__module__), "__file__", None))
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in files]
+    return f" ({Path(frames[-1].filename).name}:{frames[-1].lineno})" if frames else ""
 
 
 def _hint(error: BaseException, method: str) -> str | None:

@@ -6,9 +6,11 @@ import sys
 from itertools import count
 from random import Random
 
+import numpy as np
 import pytest
 
 import ksched
+from ksched.errors import KschedError
 
 SPELLINGS = {
     "instance attribute": ("", "self.n = getattr(self, 'n', 0) + 1; n = self.n"),
@@ -37,6 +39,14 @@ SPELLINGS = {
     "cache": (
         "import functools, random\nr = random.Random(1)\n@functools.cache\ndef of(uid):\n    return r.randrange(99)",
         "n = of(pod.name)",
+    ),
+    "cached container": (
+        "import functools\n@functools.cache\ndef spread_load(key):\n    return [0]\nspread_load(1)",
+        "spread_load(1)[0] += 1; n = spread_load(1)[0]",
+    ),
+    "changed result of a file": (
+        "import functools, os\n@functools.cache\ndef read():\n    with open(os.devnull) as file:\n        return [0]",
+        "read()[0] += 1; n = read()[0]",
     ),
 }
 PLUGIN = """\
@@ -104,6 +114,7 @@ def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(fold
     policies = {name: submitted(PLUGIN.format(*parts), way, folder) for name, parts in SPELLINGS.items()}
     alone = placements(policies, [3], folder)
     assert alone["instance attribute"] == alone["class attribute"] == alone["global"] != alone["iterator"]
+    assert alone["cached container"] == alone["changed result of a file"] == alone["global"]
     assert placements(policies, [1, 3], folder) == alone
     assert placements(dict(reversed(policies.items())), [3, 1], folder) == alone
     assert placements(policies, [1, 3], folder, jobs=2) == alone
@@ -123,9 +134,10 @@ def test_stateful_plugins_give_equal_tables_on_dask(folder):
 @pytest.mark.parametrize("way", ["file", "sibling", "package"])
 def test_a_model_is_loaded_once_for_all_runs(folder, way):
     log = folder / "loads"
+    np.save(model := folder / "model.npy", np.ones(500_000))
     loads = (
         f"import functools\ndef load():\n    with open({str(log)!r}, 'a') as file:\n        file.write('x')\n"
-        "    return np.ones(500_000)\nMODEL = load()\nlazy = functools.cache(load)"
+        f"    return np.load({str(model)!r})\nMODEL = load()\nlazy = functools.cache(load)"
     )
     source = PLUGIN.format(loads, "Mine.calls += 1; n = Mine.calls * MODEL[0] * lazy()[0]")
     placements({"mine": submitted(source, way, folder)}, [1, 2, 3, 4], folder)
@@ -157,3 +169,13 @@ class Prefers:
     assert pods.groupby("seed", observed=True)["node"].nunique().tolist() == [1] * 4
     assert pods["node"].nunique() > 1
     assert not opened
+
+
+@pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_an_error_names_the_line_of_a_cell(jobs):
+    cell = {"__name__": "__main__"}
+    source = "class Mine:\n    name = 'Mine'\n\n    def score(self, cycle, pod, nodes):\n        return 1 / 0"
+    exec(compile(source, "<cell 7>", "exec"), cell)
+    work = [{"submit": 0, "cpu": 1, "mem_gb": 1, "run": 100}]
+    with pytest.raises(KschedError, match=r"division by zero \(<cell 7>:5\)"):
+        ksched.evaluate({"mine": cell["Mine"]}, work, nodes=NODES, seed=[1, 2], jobs=jobs, progress=False)

@@ -25,14 +25,13 @@ from typing import Any
 import numpy as np
 from pydantic import BaseModel
 
+from ksched.framework.configure.function_caches import FunctionCaches
 from ksched.framework.configure.loaded_modules import nested_code
 
 IsOwn = Callable[[str], bool]
 """Tells by a module's name whether it is the user's, and not a library."""
 _CONSTANTS = frozenset({type(None), bool, int, float, complex, str, bytes, range})
 _CACHED_FUNCTION = type(functools.cache(len))
-_READS_FILES = ("load", "read", "open", "pretrained")
-"""Parts of the names that a cached function uses if it loads a file. Such a cache is kept."""
 _LARGEST_COPY = 2**20
 """The bytes of the largest array that is copied. A larger one is checked for changes."""
 
@@ -161,10 +160,7 @@ class LoadedCode:
         if not self._is_own(one.__name__ if isinstance(one, ModuleType) else one.__module__ or ""):
             return []
         if isinstance(one, _CACHED_FUNCTION):
-            code = getattr(one.__wrapped__, "__code__", None)
-            names = " ".join((code.co_name, *code.co_names) if code else ()).lower()
-            if not any(word in names for word in _READS_FILES):
-                self._remember(one, lambda: one.cache_info().currsize, lambda _: one.cache_clear())
+            _caches.add(one)
             return [one.__wrapped__]
         if isinstance(one, FunctionType):
             codes = nested_code(one.__code__) if self._is_shared else ()
@@ -250,6 +246,9 @@ def _digest(one: object) -> bytes | None:
     return digest.digest()
 
 
+_caches = FunctionCaches(_digest)
+
+
 def has_run_user_code() -> bool:
     """Return whether this process has loaded a plugin of the user's."""
     return _has_user_code
@@ -259,6 +258,7 @@ def restore_plugins() -> None:
     """Return the user's plugins to their state after loading. A session lasts until :func:`fresh_plugins` ends."""
     global _epoch, _is_in_session
     _epoch += 1
+    _caches.restore()
     for memento in list(_mementos.values()):
         memento.restore(_is_in_session)
     _is_in_session = True
