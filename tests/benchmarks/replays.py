@@ -1,4 +1,4 @@
-"""Measure whole replays, and rewrite their table and plot in docs/performance.md.
+"""Measure whole replays, and rewrite their tables and plot in docs/performance.md.
 
     KSCHED_DATA=DIR python tests/benchmarks/replays.py [--only NAME ...] [--baseline COMMIT]
 
