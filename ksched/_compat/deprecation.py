@@ -29,7 +29,7 @@ def is_called_by_ksched() -> bool:
     return _package(sys._getframe(2)) in _OURS
 
 
-def warn(old: str, new: str) -> None:
+def warn(old: str, new: str, since: str = "0.4.0") -> None:
     """Warn that ``old`` is replaced by ``new``, at the innermost line outside ksched and the import system."""
     if _is_silenced.get():
         return
@@ -37,7 +37,7 @@ def warn(old: str, new: str) -> None:
     while frame.f_back is not None and _package(frame) in _OURS + _INTERMEDIARIES:
         frame = frame.f_back
     warnings.warn_explicit(
-        f"{old} is deprecated since ksched 0.4.0; use {new}",
+        f"{old} is deprecated since ksched {since}; use {new}",
         DeprecationWarning,
         frame.f_code.co_filename,
         frame.f_lineno,

@@ -11,14 +11,14 @@ from ksched.tables.pod_view import SpecInfo
 class _NodeTable(NodeTable):
     def allocate(self, row: int, info: SpecInfo) -> tuple[int, ...]:
         """Count the resources of a pod on a node without listing the pod, and return its devices."""
-        warn("tables.NodeTable.allocate", "NodeTable.add_pod")
+        warn("tables.NodeTable.allocate", "NodeTable.add_pod", since="0.5.0")
         devices = () if info.gpu is None else self.devices.fullest_fitting(row, info.gpu)
         _hold(self, row, info, devices, 1)
         return devices
 
     def release(self, row: int, info: SpecInfo, devices: tuple[int, ...]) -> None:
         """Undo :meth:`allocate`."""
-        warn("tables.NodeTable.release", "NodeTable.remove_pod")
+        warn("tables.NodeTable.release", "NodeTable.remove_pod", since="0.5.0")
         _hold(self, row, info, devices, -1)
 
 

@@ -17,7 +17,7 @@ from ksched import _compat
 from ksched.framework import default_configuration
 from ksched.framework.configure import snapshots
 from ksched.framework.protocols import implements
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
 from ksched_plugins.backfilling.backfill import Backfill
 
@@ -138,3 +138,14 @@ def test_the_version_is_defined_once_and_cited():
     version, date = re.search(r"^## \[([\d.]+)\] - (\S+)", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.M).groups()
     assert f"version: {version}\ndate-released: {date}\n" in (ROOT / "CITATION.cff").read_text()
     assert ksched.__version__ == version or ".dev" in ksched.__version__
+
+
+def test_a_table_still_counts_resources_without_a_pod():
+    table, info = make_table([make_node("n0", cpu=4, gpus=2)]), PodView(make_pod(cpu=3, gpu_milli=500)).info
+    nodes = NodeView(table)
+    with pytest.warns(DeprecationWarning, match="NodeTable.allocate is deprecated since ksched 0.5.0"):
+        devices = table.allocate(0, info)
+    assert (nodes.free("cpu").tolist(), nodes.devices.free.tolist(), devices) == ([1000], [[500, 1000]], (0,))
+    with pytest.warns(DeprecationWarning, match="use NodeTable.remove_pod"):
+        table.release(0, info, devices)
+    assert (nodes.free("cpu").tolist(), nodes.devices.free.tolist()) == ([4000], [[1000, 1000]])

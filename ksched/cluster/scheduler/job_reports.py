@@ -73,7 +73,7 @@ class JobReports:
             rows = sorted({*[jobs.columns.position(row) for row in changed if row.is_listed], *plan.changes})
         self._had_holds = plan.has_holds
         for row in rows:
-            job, size, code = jobs.record(row), plan.size(row), plan.reasons.item(row) if plan.has_holds else 0
+            job, size, code = jobs.record(row), plan.size_of(row), plan.reasons.item(row) if plan.has_holds else 0
             if size < job.row.pods and job.row.reported != code:
                 self._report_wait(job, code, size)
 

@@ -96,7 +96,7 @@ class JobPlan:
         """The free amounts that the plan leaves, int64[resources, nodes]."""
         return self._room.free()
 
-    def size(self, row: int) -> int:
+    def size_of(self, row: int) -> int:
         """Return one of the ``sizes``."""
         change = self.changes.get(row)
         return self._jobs.record(row).row.size if change is None else len(change.placement.rows)
@@ -212,12 +212,12 @@ class JobPlan:
         while len(positions) and len(started) != count:
             position, positions = positions.item(0), positions[1:]
             row, ahead = rows.item(position), bisect_right(running_at, position)
-            if ahead and running_at[ahead - 1] == position and not self.size(row):
+            if ahead and running_at[ahead - 1] == position and not self.size_of(row):
                 continue  # it has just been preempted
             victims = self._protected_last(row, running_rows[ahead:][::-1]) if preempt else self.outranked(row)
             if self._start(row, None, None, victims) is None:
                 started.append(row)
-            elif head_of_line and not self.size(row):
+            elif head_of_line and not self.size_of(row):
                 self.blocked = row
                 break
             elif not head_of_line and len(positions):
@@ -232,7 +232,7 @@ class JobPlan:
     def _resume_in_place(self, row: int) -> None:
         """Let a victim stay whose nodes a later preemption has freed."""
         job = self._jobs.record(row)
-        if not self.size(row) and job.row.size >= job.min_size:
+        if not self.size_of(row) and job.row.size >= job.min_size:
             present = self._planner.store.placement(job)
             if len(set(present.shapes)) > 1 or self._room.holds(present):
                 self.start(row, job.row.size, among=np.bincount(self._jobs.nodes(row), minlength=self.capacity.table.n))
@@ -248,7 +248,7 @@ class JobPlan:
             kept = (self.may_fit(rows) | may_preempt).nonzero()[0]
         rows, kept = (rows, np.arange(len(rows))) if kept is None else (rows[kept], kept)
         own = jobs.record(failed).row
-        missing = max(own.min_size - self.size(failed), 1)
+        missing = max(own.min_size - self.size_of(failed), 1)
         if len(kept) and self._room.total(own.shape) < missing:
             differs = jobs.shape[rows] != own.shape
             if missing > 1:
@@ -327,7 +327,7 @@ class JobPlan:
         ``preemptor`` is the row of a job that they are stopped for; the table ``decisions`` lists them as its victims.
         """
         for row in self._rows(rows).tolist():
-            if self.size(row) or self._jobs.stalled[row]:
+            if self.size_of(row) or self._jobs.stalled[row]:
                 self._set(row, Change(NOWHERE, True, self.policy, None, reason, preemptor))
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
@@ -403,7 +403,7 @@ class JobPlan:
             counts = np.bincount(assigned, minlength=self.capacity.table.n)
             if self._start(row, len(assigned), counts, _NO_ROWS, True) is None:
                 return None
-        job, planned = self._jobs.record(row), self.size(row)
+        job, planned = self._jobs.record(row), self.size_of(row)
         limit = self.size_limits.item(row) if self.has_holds or job.row.stalled else job.row.limit
         if limit < job.min_size:
             return "it is held, stalled or incomplete: see plan.waiting"
@@ -488,7 +488,7 @@ class JobPlan:
         return self._is_within(row, limits) and (row not in self.changes or self._room.holds(present))
 
     def _set(self, row: int, change: Change) -> None:
-        if self.size(row):
+        if self.size_of(row):
             self._room.add(before := self.placement(row))
             if change.stops:
                 self._room.vacate(before.rows)
