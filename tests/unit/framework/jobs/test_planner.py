@@ -342,6 +342,21 @@ def test_the_devices_of_victims_have_to_hold_the_pod(milli, starts):
     assert bench.plan().start(3, victims=[2]) == starts
 
 
+def test_the_devices_of_nodes_without_victims_limit_unequal_pods():
+    bench = Bench(nodes(8, gpus=2))
+    bench.submit(*(pod(name, on="n0", gpu_milli=600) for name in "ab"), *gang("c", 1, 2, least=1, gpu_milli=600))
+    plan = bench.plan()
+    assert (plan.start(2, victims=[0]), plan.sizes.tolist()) == (True, [0, 1, 2])
+
+
+def test_a_migration_that_fails_leaves_the_devices_as_they_were():
+    """The two devices of n0 have 400 thousandths free each, which no pod of 600 can use."""
+    bench = Bench([make_node("n0", gpus=2), make_node("n1")])
+    bench.submit(*(pod(name, on=node, gpu_milli=600) for name, node in (("a", "n0"), ("b", "n0"), ("c", None))))
+    plan = bench.plan()
+    assert (plan.start(0, among=[0, 1]), plan.room(2).tolist()) == (False, [0, 0])
+
+
 # -- topology ---------------------------------------------------------------------------------------------------
 
 
@@ -383,6 +398,14 @@ def test_a_topology_policy_sees_the_running_pods_and_the_limits_of_a_job_that_gr
     assert (requests[0].room.tolist(), plan.changes[0].limits.tolist()) == ([1, 2, 1], [1, 1, 1])
     plan.chosen_fit(0)(job.shapes[:1], plan.free, np.array([-1, 1, 5]), False)
     assert (requests[-1].least, sorted(requests[-1].placed), requests[-1].room.tolist()) == (1, [0, 1, 2], [0, 1, 2])
+
+
+def test_a_job_that_the_topology_policy_refuses_does_not_rule_out_others_of_its_shape():
+    def node_chooser(self, pods, size):
+        return (lambda request: []) if pods[0].name == "a" else None
+
+    refusing = policy("Refusing", job_stage="topology", node_chooser=node_chooser)
+    assert bench_of([1], pod("a"), pod("b"), policies=[refusing]).plan().sizes.tolist() == [0, 1]
 
 
 def test_victims_are_those_on_the_nodes_that_the_topology_policy_accepts():

@@ -131,6 +131,7 @@ def test_an_overcommitted_node_or_a_gang_of_unequal_pods_is_no_pool():
         ([[9], [3]], [9, 3], [True, True, False]),
         ([[9], [-1]], [9, 0], [False] * 3),
         ([[9, 9, 9], [2, -5, 2]], [27, 4], [True, False, True]),
+        ([[9, 9], [2, 2]], [18, 4], [True, False, True]),
         ([[], []], [0, 0], [False] * 3),
     ],
 )
@@ -211,8 +212,9 @@ def test_pods_are_held_unless_a_resource_that_they_request_runs_out():
     capacity.table.add_pod(big := pod("big", memory="2Gi"), "n0")
     memory, (cpu,), room = capacity.shape_of(big), shapes_of(capacity, 1), Room(capacity)
     room.reset(1)
-    cases = [([0, 0], cpu), ([0, 0, 0], cpu), ([-1] * 9, cpu), ([0], memory)]
-    assert [room.holds(Placement(rows, [shape] * len(rows))) for rows, shape in cases] == [True, False, True, False]
+    cases = [([0, 0], cpu), ([0, 0, 0], cpu), ([-1] * 9, cpu), ([0], memory), ([1], shapes_of(capacity, "4001m")[0])]
+    held = [room.holds(Placement(rows, [shape] * len(rows))) for rows, shape in cases]
+    assert held == [True, False, True, False, False]
     assert (room.free().tolist(), room.counts(memory).tolist()) == (capacity.free().tolist(), [0, 0])
 
 
@@ -252,6 +254,13 @@ def test_claimed_gpus_are_counted_although_they_change_no_resource_of_a_node():
         found.append(room.counts(shape).tolist())
     assert found == [[2, 2], [2, 1]]
     assert capacity.free(empty=True)[1:].tolist() == [[4000, 4000], [4000, 4000]]
+
+
+def test_only_its_resources_limit_the_pods_on_a_node():
+    capacity = capacity_of(nodes(1000, pods=2_000_000))
+    (shape,), room = shapes_of(capacity, "1m"), Room(capacity)
+    room.reset(1)
+    assert room.total(shape) == capacity.room(shape, capacity.free()).item() == 1_000_000
 
 
 def test_nothing_fits_without_nodes():

@@ -10,6 +10,7 @@ from ksched.errors import PluginError
 from ksched.framework.jobs import store as store_module
 from ksched.framework.jobs.store import Start, Successor
 from ksched.framework.jobs.table import JobTable
+from ksched.objects.apis.pod_groups import gang_of
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
 from ksched.sim import SECOND
 from ksched.tables import PodView
@@ -262,7 +263,7 @@ def test_a_removed_node_leaves_the_placement_of_a_job():
     plan, jobs = bench.planner.plan(0)
     last = bench.table.index["n2"]
     assert jobs.nodes(0).tolist() == plan.nodes(0).tolist() == [last]
-    assert (plan.start(0), plan.changes) == (True, {})
+    assert (plan.start(0), plan.start(0, among=[True, True]), plan.changes) == (True, True, {})
     plan.suspend(0)
     assert sorted(plan.room(0).tolist()) == [2, 3]
     assert plan.start(0, among=[True, True])
@@ -293,6 +294,15 @@ def test_the_range_and_the_speeds_of_an_elastic_job(keys, pods, max_size, speeds
     jobs = elastic(**keys)[0].jobs()
     assert values(jobs, "min_size", "pods", "max_size", "elastic") == [[2], [pods], [max_size], [max_size > pods]]
     assert [jobs.speedup(0, size) for size in (2, 4, 6)] == speeds
+
+
+def test_a_job_that_makes_no_progress_at_its_size_still_uses_time():
+    bench = Bench(nodes(1))
+    bench.store.can_grow = True
+    job = bench.submit(pod("a", 1, "n0", annotations={SCALING: "1:0,2:1"}))
+    bench.wait(2)
+    bench.store.dirty[job] = None
+    assert values(bench.jobs(), "ran_s", "service", "done_s") == [[2], [2], [0]]
 
 
 def test_workers_add_to_the_size_and_the_speed_but_not_to_the_submitted_pods():
@@ -367,6 +377,14 @@ def test_speeds_on_nodes_are_1_without_a_table():
     assert bench.jobs().speed_on(0, 1) == 1
     bench.store.speed_of = lambda pod, node: {("a", "n1"): 2.5}[pod.name, node.metadata.name]
     assert bench.jobs().speed_on(0, np.intp(1)) == 2.5
+
+
+def test_the_pod_group_decides_the_least_size_of_a_gang():
+    bench = Bench(nodes(1))
+    group = gang_of("a", 2)
+    bench.framework.objects.put(group.replaced(metadata=group.metadata.replaced(namespace="default")))
+    bench.submit(*(pod(name, schedulingGroup={"podGroupName": "a"}) for name in "xyz"))
+    assert values(bench.jobs(), "min_size", "pods") == [[2], [3]]
 
 
 def test_a_job_is_reported_again_when_it_gains_a_pod():
