@@ -51,7 +51,7 @@ def check_answers(plan, jobs, cpus):
     missing = [max(least - size, 1) for least, size in zip(jobs.min_size.tolist(), sizes, strict=True)]
     assert min(free) >= 0
     assert plan.free[plan.capacity.resources.index("cpu")].tolist() == [1000 * left for left in free]
-    assert plan.sizes.tolist() == sizes == [plan.size(row) for row in rows]
+    assert plan.sizes.tolist() == sizes == [plan.size_of(row) for row in rows]
     assert plan.missing(rows).tolist() == missing
     assert plan.waiting.tolist() == (sizes < jobs.pods).tolist()
     by_totals = [cpu * count <= sum(free) and cpu <= max(free) for cpu, count in zip(cpus, missing, strict=True)]
@@ -107,7 +107,7 @@ def test_starts_and_suspensions_in_any_order(seed):
                 check_answers(plan, jobs, cpus)
             if rng.random() < 0.2:
                 plan.suspend(row := rng.randrange(len(jobs)))
-                assert plan.size(row) == 0
+                assert plan.size_of(row) == 0
             else:
                 check_a_start(plan, jobs, cpus, rng)
         check_answers(plan, jobs, cpus)
@@ -127,9 +127,9 @@ def fill_plainly(plan, jobs, cpus, order, preempt, head_of_line, count):
     Return None if a job starts on what a preemption left over after another had failed: it may wait for the next plan.
     """
     free_at_failures = []
-    waiting, running, started = plan.waiting, [row for row in order if preempt and plan.size(row)], []
+    waiting, running, started = plan.waiting, [row for row in order if preempt and plan.size_of(row)], []
     for at, row in enumerate(order):
-        if not waiting[row] or len(started) == count or (row in running and not plan.size(row)):
+        if not waiting[row] or len(started) == count or (row in running and not plan.size_of(row)):
             continue
         later = [other for other in order[:at:-1] if other in running]
         victims, missing = later if preempt else plan.outranked(row), plan.missing(row)
@@ -137,13 +137,13 @@ def fill_plainly(plan, jobs, cpus, order, preempt, head_of_line, count):
             started.append(row)
             if not len(victims) and any(sum(left // cpus[row] for left in free) < missing for free in free_at_failures):
                 return None
-        elif head_of_line and not plan.size(row):
+        elif head_of_line and not plan.size_of(row):
             return started, row, placements(plan)
         else:
             free_at_failures.append(free_cpus(placements(plan), cpus))
     for row in () if head_of_line else running:
         present, free = Counter(jobs.nodes(row).tolist()), free_cpus(placements(plan), cpus)
-        if present and not plan.size(row) and all(free[node] >= n * cpus[row] for node, n in present.items()):
+        if present and not plan.size_of(row) and all(free[node] >= n * cpus[row] for node, n in present.items()):
             plan.run(row, nodes=jobs.nodes(row))
     return started, None, placements(plan)
 
