@@ -18,7 +18,7 @@ TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
 FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
 FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
 """The type codes of the columns that a job is submitted with."""
-_TYPES = FIXED | {"expected_s": "d"}
+_TYPES = FIXED | {"expected_s": "d", "preempts": "b"}
 _CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since"), "q")
 _CHANGING |= dict.fromkeys(("admitted", "needed", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
@@ -57,6 +57,10 @@ class Row:
     @property
     def requested_s(self) -> float:
         return inf if (time := self._template.requested_run_s) is None else time
+
+    @property
+    def preempts(self) -> bool:
+        return self._template.spec.preemption_policy != "Never"
 
     @property
     def expected_s(self) -> float:

@@ -164,7 +164,11 @@ class JobPlan:
 
     def may_fit(self, rows: IntArray) -> BoolArray:
         """Rule out jobs by the total and the largest free amounts alone."""
-        return self.capacity.may_fit(self._jobs.shape[rows], self.missing(rows), self.free)
+        shapes, missing = self._jobs.shape[rows], self.missing(rows)
+        fits = self.capacity.may_fit(shapes, missing, self.free)
+        if self.capacity.means:  # the mean request says nothing about some of a job's pods
+            fits |= np.isin(shapes, list(self.capacity.means)) & (missing < self._jobs.pods[rows])
+        return fits
 
     # -- decisions ------------------------------------------------------------------------------------------
 
@@ -254,14 +258,14 @@ class JobPlan:
             if missing > 1:
                 differs |= self.missing(rows) < missing
             if len(self._planner.store.priorities) > 1:
-                differs |= jobs.priority[rows] > own.priority
+                differs |= (jobs.priority[rows] > own.priority) | (jobs.columns.read("preempts")[rows] > own.preempts)
             kept = kept[differs]
         return kept
 
     def outranked(self, row: int) -> IntArray:
         """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
         jobs = self._jobs
-        if not self._planner.preempts_by_priority or jobs.pod(row).spec.preemption_policy == "Never":
+        if not self._planner.preempts_by_priority or not jobs.record(row).row.preempts:
             return _NO_ROWS
         rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
         return self._protected_last(row, rows[jobs.priority[rows].argsort(kind="stable")])

@@ -98,6 +98,8 @@ class Planner:
                 _apply_sizes(plan, jobs, sizes)
             if policy in self._admitting:
                 self.release_ns = plan.wake_ns or 0
+        if not nodes.n and self.allocates:  # the other policies have yet to see these jobs
+            self.store.changed |= jobs.changed_jobs
         if plan.policy is self._topology is self.policies[-1]:
             plan.fill(plan.order)
         for key, values in plan.memories.items():

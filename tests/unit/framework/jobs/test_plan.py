@@ -278,3 +278,21 @@ def test_returned_sizes_place_the_jobs_with_gpus_first():
     script = Scripted([make_node("n0", cpu=2, gpus=1), make_node("n1", cpu=4)], returns=True)
     script.ask(lambda plan, jobs: ~jobs.running, pod("a", 2), pod("b", 1, gpu_milli=1000))
     assert script.placed() == {"a": "n1", "b": "n0"}
+
+
+def test_a_job_that_never_preempts_does_not_keep_an_equal_one_from_it():
+    script = Scripted(nodes(1), pod("low", on="n0", priority=0))
+    waiting = pod("a", priority=5, preemptionPolicy="Never"), pod("b", priority=5)
+    assert script.ask(lambda plan, jobs: jobs.pod(*plan.fill(plan.order)).name, *waiting) == "b"
+
+
+def test_a_gang_may_fit_if_its_small_pod_is_enough_to_start():
+    def ask(plan, jobs):
+        return plan.may_fit_on_nodes(np.arange(2)).tolist(), plan.fill(plan.order)
+
+    assert Scripted(nodes(2)).ask(ask, *gang("a", 3, 4), *gang("b", 1, 9, least=1)) == ([False, True], [1])
+
+
+def test_jobs_that_arrive_before_the_first_node_count_as_changed():
+    script = Scripted([], pod("a"))
+    assert script.ask(lambda plan, jobs: jobs.changed.tolist(), *nodes(1)) == [0]
