@@ -40,6 +40,10 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a gang keeps to its planned nodes while cycles take time": (
+        40749,
+        "gangs multi_node_jobs required_rack kueue rival_without_preemption",
+    ),
     "a start waits for workers whose creation takes time": (
         19776,
         "replicas gangs partial_gangs taints priorities non_preempting_priorities marginal_gain batches "

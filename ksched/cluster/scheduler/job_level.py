@@ -422,7 +422,8 @@ class JobLevel:
         room = room if limits is None else np.minimum(room, limits)
         if room.sum() < len(pods):
             return False
-        if not is_uniform or (room < capacity.room(shapes[0], free).clip(max=len(pods))).any():
+        may_change = start.limits is not None and not self._scheduler.decides_at_once  # other nodes may become free
+        if may_change or not is_uniform or (room < capacity.room(shapes[0], free).clip(max=len(pods))).any():
             uids = [pod.uid for pod in pods]
             self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(room), uids, capacity.table)))
         return True

@@ -182,6 +182,7 @@ class Scheduler:
             cluster.limit_rate(kernel, configuration.rate_limit)
         self.candidates = self.config.candidates
         self._decision_time = Sampler(self.config.decision, streams, "scheduler/decision")
+        self.decides_at_once = self._decision_time.is_zero
         self._busy = False
         self._wakeup: Timer | None = None
         self._next_begin: Timer | None = None
