@@ -41,6 +41,8 @@ class Outcome:
 
 def check(scenario: Scenario, folder: Path | None = None, budget: int = EVENT_BUDGET) -> Outcome:
     """Run a scenario and check every invariant. Inputs and results are kept only if ``folder`` is given."""
+    if scenario.has("backlog") and scenario.has("draw_of_trace"):
+        budget *= 5  # a draw may repeat the backlog, whose retries are quadratic
     with tempfile.TemporaryDirectory() as scratch:
         try:
             with _event_budget(budget), _less_overhead(scenario):
