@@ -51,19 +51,20 @@ class Workload(NamedTuple):
     cluster: dict = {}  # noqa: RUF012
 
 
+# Small workloads come first: a child's peak memory is at least that of this process.
 WORKLOADS = {
-    "philly-own": Workload("philly-contended", policy=OWN_ORDER),
-    "philly-shortest": Workload("philly-contended", policy={"plugins": ["ShortestJobFirst"]}),
-    "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
-    "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
-    "busy-more-jobs": Workload("busy-100000-40-288", policy=OWN_ORDER),
-    "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
-    "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
     **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
     **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
     "burst-1000-full-model": Workload("burst-1000", "all", cluster={"full_model": True}),
     "mixed": Workload("mixed-4000-50"),
     "mixed-own-policy": Workload("mixed-4000-50", policy={"score": {"busy_first.py:BusyFirst": 1}}),
+    "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
+    "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
+    "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
+    "philly-own": Workload("philly-contended", policy=OWN_ORDER),
+    "philly-shortest": Workload("philly-contended", policy={"plugins": ["ShortestJobFirst"]}),
+    "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
+    "busy-more-jobs": Workload("busy-100000-40-288", policy=OWN_ORDER),
     "philly": Workload("philly"),
     "philly-all": Workload("philly", "all"),
     "philly-contended": Workload("philly-contended"),
