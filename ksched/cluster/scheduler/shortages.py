@@ -126,4 +126,4 @@ class Shortages:
         lowest = min([priority for priority, pods in table.priorities.items() if pods], default=self._highest_priority)
         if lowest < self._highest_priority:  # some may preempt
             persists &= self._priorities[examined] <= lowest
-        return persists.take(kinds) if by_kind else persists
+        return np.asarray(persists.take(kinds) if by_kind else persists)
