@@ -74,7 +74,7 @@ BUGS = {
     "pods run half their time": Bug(
         "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.WorkProgress.start", run_half
     ),
-    "rows end after a second": Bug("work", "", "ksched.runs.direct.rows.Rows._start", exit_early),
+    "rows end after a second": Bug("work", "", "ksched.runs.direct.rows.Rows.start", exit_early),
     "the direct path never syncs Jobs": Bug("paths", "direct", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "a flavor's labels are ignored": Bug(

@@ -50,7 +50,13 @@ def run_sources(read: Read = read_source) -> dict[str, bytes]:
     """Return the files of ksched that every run executes, by path: ``ksched.runs``, the features and their imports."""
     root = _folder_of_ours("ksched")
     assert root is not None
-    patterns = ("runs/*.py", "features/*/__init__.py", "features/*/feature.py", "_compat/framework.py")
+    patterns = (
+        "runs/*.py",
+        "features/*/__init__.py",
+        "features/*/feature.py",
+        "_compat/framework.py",
+        "_compat/node_table.py",
+    )
     entries = [file for pattern in patterns for file in (root / "ksched").glob(pattern)]
 
     def discover() -> str:
