@@ -68,7 +68,7 @@ NODE_LEASES: Final = "kube-node-lease"
 """Namespace of the leases that kubelets renew."""
 
 UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
-"""Key of the taint of a node whose kubelet no longer reports."""
+"""Key of the taint of a node whose Ready condition is Unknown."""
 
 DISRUPTION_TARGET: Final = "DisruptionTarget"
 """Condition of a pod that is about to be evicted."""

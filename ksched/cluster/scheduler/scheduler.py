@@ -223,7 +223,7 @@ class Scheduler:
 
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
         """Report repeated failures to ``sink`` instead of ``on_decision``, if attempts take no time."""
-        if self._decision_time.is_zero and not self.recorders:
+        if self.decides_at_once and not self.recorders:
             self.retries = BulkRetries(self, self._kernel, sink)
         return self.retries
 
@@ -327,7 +327,7 @@ class Scheduler:
         queued = self.queue.pop()
         if queued is None:
             self._busy = False
-        elif self._decision_time.is_zero:
+        elif self.decides_at_once:
             self._schedule_one(queued)
         else:
             delay = self._decision_time()
@@ -361,7 +361,7 @@ class Scheduler:
         self._busy = False
 
     def first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
-        """Create the cycle for the first attempt of a pod that has not been queued."""
+        """Create the first cycle of a pod that has not been queued."""
         cycle = framework.new_cycle(pod, now=self._kernel.now, attempt=pod.earlier_attempts + 1)
         cycle.others = self._others
         return cycle

@@ -151,11 +151,14 @@ class JobPlan:
         """Return how many pods each job needs in order to start or grow."""
         return np.maximum(self._jobs.min_size[rows] - self.sizes[rows], 1)
 
+    def _needed(self, rows: IntArray | slice) -> IntArray:
+        """Return :meth:`missing`, or 0 for jobs of which counts by node do not tell whether they fit."""
+        needed = self._jobs.columns.read("needed")[rows]
+        return np.minimum(needed, self.missing(rows)) if self.changes else needed
+
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
         """Rule out jobs by the number of their pods that fit: a quick necessary condition for :meth:`start`."""
-        needed = self._jobs.columns.read("needed")[rows]
-        if self.changes:
-            needed = np.minimum(needed, self.missing(rows))
+        needed = self._needed(rows)
         if np.count_nonzero(needed) == len(needed):
             return self._room.totals(self._jobs.shape[rows]) >= needed
         possible, known = self.may_fit(rows), needed.nonzero()[0]
@@ -188,10 +191,8 @@ class JobPlan:
         head_of_line |= self._planner.backfills
         if head_of_line or preempt or self._planner.preempts_by_priority:
             return self._fill_in_turn(rows, preempt, head_of_line, count)
-        # Free capacity can only shrink, so that a job which does not fit now is ruled out for good.
-        shapes, needed, total = jobs.shape, jobs.columns.read("needed"), self._room.total
-        if self.changes:
-            needed = np.minimum(needed, self.missing(slice(None)))
+        # Without preemption, free capacity only decreases, so a job that does not fit is not tried again.
+        shapes, needed, total = jobs.shape, self._needed(slice(None)), self._room.total
         fits = (self._room.totals(shapes, exact=False) >= needed) & self.waiting
         rows = rows[fits[rows]] if np.count_nonzero(fits) else _NO_ROWS
         while len(rows) and len(started) != count:

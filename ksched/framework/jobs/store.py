@@ -124,7 +124,8 @@ class JobStore:
         self.by_key: dict[Hashable, Job] = {}
         self._absent: dict[Job, None] = {}
         self.next_id = 0
-        self._has_blank_texts = False
+        self._blank_is_zero = False
+        """Whether "" has the code 0 in every text column, so that a new row is right for a job without labels."""
 
     def add(self, pods: Sequence[PodView], now: int, job: Job | None = None) -> Job:
         """Add a pod, or pods of one gang, to their job, which a replacement shares with the pod it replaces."""
@@ -204,12 +205,12 @@ class JobStore:
         if self.can_grow and SCALING in annotations:
             job.curve = ScalingCurve.of(annotations)
             job.submitted = int(annotations.get(SUBMITTED_SIZE, 0)) if job.curve and self.can_shrink else 0
-        if pod.labels or MODEL in annotations or not self._has_blank_texts:
+        if pod.labels or MODEL in annotations or not self._blank_is_zero:
             user, tenant, queue = pod.user, pod.tenant, pod.queue
             texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, pod.model), strict=True)
             codes = [known.setdefault(text or "", len(known)) for known, text in texts]
             row.user, row.tenant, row.queue, row.owner, row.model = codes
-            self._has_blank_texts |= row.id == 0 and all("" in known for known in self.texts.values())
+            self._blank_is_zero |= row.id == 0 and all("" in known for known in self.texts.values())
         if self.start_overhead_s:
             row.done_s = -self.start_overhead_s
         return job

@@ -61,7 +61,7 @@ class PodLog:
 
     def __init__(self) -> None:
         self._unwritten: list[PodView] = []
-        self.count = 0
+        self._count = 0
         self._names = Texts()
         self._workload = Texts()
         self._job = Texts()
@@ -99,7 +99,7 @@ class PodLog:
         """Pods that ever got a node."""
 
     def __len__(self) -> int:
-        return self.count
+        return self._count
 
     @property
     def tried(self) -> int:
@@ -116,13 +116,13 @@ class PodLog:
 
     def add(self, pods: Sequence[PodView], t_us: int) -> int:
         """Record that pending pods were created, and return the row of the first."""
-        first = row = self.count
+        first = row = self._count
         for pod in pods:
             self._row[pod.uid] = row
             self._t_create.append(t_us)
             row += 1
         self._unwritten += pods
-        self.count = row
+        self._count = row
         self.pending += row - first
         if len(self._unwritten) >= BLOCK:
             self._write()
