@@ -48,6 +48,16 @@ SPELLINGS = {
         "import functools, os\n@functools.cache\ndef read():\n    with open(os.devnull) as file:\n        return [0]",
         "read()[0] += 1; n = read()[0]",
     ),
+    "draw after reading a file": (
+        "import functools, os\n@functools.cache\ndef read():\n    open(os.devnull).close()\n"
+        "    return np.random.randint(99)",
+        "n = read()",
+    ),
+    "count after reading a file": (
+        "import functools, os\nseen = []\n@functools.cache\ndef read():\n    open(os.devnull).close()\n"
+        "    seen.append(1)\n    return 1",
+        "n = read() + len(seen)",
+    ),
 }
 PLUGIN = """\
 import numpy as np
@@ -105,6 +115,12 @@ def test_a_class_attribute_and_a_generator_start_afresh(folder):
     for spelling in ("container of the class", "NumPy generator"):
         policy = {"mine": submitted(PLUGIN.format(*SPELLINGS[spelling]), "file", folder)}
         assert placements(policy, [3], folder) == placements(policy, [1, 3], folder)
+
+
+def test_a_cached_loader_does_not_keep_the_draw_of_another_seed(folder):
+    source = PLUGIN.format(*SPELLINGS["draw after reading a file"])
+    first, second = ({"mine": submitted(source, "file", folder)} for _ in range(2))
+    assert placements(first, [3], folder) == placements(second, [1, 3], folder)
 
 
 @pytest.mark.slow

@@ -1,6 +1,7 @@
 """Clear the caches of the user's functions between runs, except those that only hold files as they were read.
 
-A result counts as such if its call opened a file for reading, which Python reports to an audit hook.
+A result counts as such if its call opened a file for reading, which Python reports to an audit hook, and from then on
+changed none of the plugins' variables or random generators.
 """
 
 from __future__ import annotations
@@ -14,13 +15,17 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 Digest = Callable[[object], bytes | None]
+HasChanged = Callable[[], bool]
 
 
 class FunctionCaches:
-    """The functions with a ``functools.cache`` that plugins can reach. ``digest`` hashes an object's content."""
+    """The functions with a ``functools.cache`` that plugins can reach.
 
-    def __init__(self, digest: Digest) -> None:
-        self._digest = digest
+    ``digest`` hashes an object's content. ``watch`` returns a test of whether the plugins' state has changed since.
+    """
+
+    def __init__(self, digest: Digest, watch: Callable[[], HasChanged]) -> None:
+        self._digest, self._watch = digest, watch
         self._loaded: WeakKeyDictionary[Any, list[tuple[object, bytes | None]]] = WeakKeyDictionary()
         """For each function: the results that came from files, with their hashes at the time."""
         self._codes: set[CodeType] = set()
@@ -49,12 +54,16 @@ class FunctionCaches:
         while frame is not None and frame.f_code not in self._codes:
             frame = None if frame.f_code.co_name == "<module>" else frame.f_back  # a library reads files on import
         if frame is not None and sys.getprofile() is None:
-            sys.setprofile(partial(self._await_result, frame))
+            sys.setprofile(partial(self._await_result, frame, self._watch()))
 
-    def _await_result(self, awaited: FrameType, frame: FrameType, event: str, result: object) -> None:
+    def _await_result(
+        self, awaited: FrameType, has_changed: HasChanged, frame: FrameType, event: str, result: object
+    ) -> None:
         if frame is awaited and event == "return":
             sys.setprofile(None)
-            for function, loaded in () if result is None else self._loaded.items():  # None also follows an exception
+            if result is None or has_changed():  # None also follows an exception
+                return
+            for function, loaded in self._loaded.items():
                 wrapped = function.__wrapped__
                 if getattr(wrapped, "__code__", None) is frame.f_code and wrapped.__globals__ is frame.f_globals:
                     loaded.append((result, self._digest(result)))

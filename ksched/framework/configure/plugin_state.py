@@ -42,20 +42,20 @@ class _Memento:
     def __init__(self, owner: object, get: Callable[[], Any], put: Callable[[Any], object], is_shared: bool) -> None:
         self.owner, self.is_shared = owner, is_shared
         self.has_variables = isinstance(owner, type) or (type(owner) is dict and "__builtins__" in owner)
-        self._get, self._put = get, put
+        self.get, self._put = get, put
         self.saved = self._left = get()
 
     def note(self) -> None:
         """Remember what a run has left, to tell it from later changes."""
         if self.is_shared:
-            self._left = self._get()
+            self._left = self.get()
 
     def restore(self, after_session: bool) -> None:
         """Undo what runs have changed, and keep what the user's program has changed since.
 
         A session has no end to note. After one, only variables that no plugin assigns count as the program's.
         """
-        now, left = self._get(), self._left
+        now, left = self.get(), self._left
         if self.is_shared and not _is_same(now, left):
             if self.has_variables:
                 changed = {key for key in {*now, *left} if now.get(key, now) is not left.get(key, left)}
@@ -246,7 +246,14 @@ def _digest(one: object) -> bytes | None:
     return digest.digest()
 
 
-_caches = FunctionCaches(_digest)
+def _watch_state() -> Callable[[], bool]:
+    """Return a test of whether the plugins' variables or the global random generators have changed since this call."""
+    readers = [random.getstate, lambda: pickle.dumps(np.random.get_state()), *(one.get for one in _mementos.values())]
+    before = [(read, read()) for read in readers]
+    return lambda: not all(_is_same(read(), value) for read, value in before)
+
+
+_caches = FunctionCaches(_digest, _watch_state)
 
 
 def has_run_user_code() -> bool:
