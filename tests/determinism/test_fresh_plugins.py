@@ -141,7 +141,7 @@ def test_stateful_plugins_give_equal_tables_on_dask(folder):
     distributed = pytest.importorskip("distributed")
     spellings = [(way, name) for way in ("file", "cell") for name in ("class attribute", "bound method", "iterator")]
     policies = {f"{way} {name}": submitted(PLUGIN.format(*SPELLINGS[name]), way, folder) for way, name in spellings}
-    with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address=None, host="127.0.0.1") as dask:
+    with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address="127.0.0.1:0") as dask:
         there = placements(policies, [1, 3], folder, executor=dask.scheduler_address.replace("tcp", "dask"))
     assert there == placements(policies, [3], folder)
 

@@ -161,7 +161,7 @@ def test_threads_copies_and_dask_give_the_same_outcomes(objective):
     with pickle.loads(pickle.dumps(objective)) as copy:
         assert copy.map(candidates, jobs=1) == expected
     distributed = pytest.importorskip("distributed")
-    with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address=None, host="127.0.0.1") as dask:
+    with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address="127.0.0.1:0") as dask:
         assert objective.map(candidates, executor=dask.scheduler_address.replace("tcp:", "dask:")) == expected
 
 
