@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from operator import add, sub
+from collections.abc import Callable, Iterable
+from functools import partial
 
 import numpy as np
 
@@ -11,15 +11,35 @@ from ksched.framework.jobs.capacity import CLAIMED_GPUS, MANY, Capacity, Placeme
 from ksched.tables import NODE, USAGE, NodeView
 from ksched.tables.arrays import BoolArray, Int64Array, grown
 
-State = tuple[int, ...]
-"""A node's free amounts in the order of ``Capacity.resources``. If pods share GPUs, those of its devices follow."""
+_BITS = 64
+_FIELD = (1 << _BITS) - 1
+_ZERO = 1 << _BITS - 1
 _UNCOUNTED = 1 << 62
 _SPARE_SHAPES = 16
 _SPARE_STATES = 256
 
 
+def _packed(values: Iterable[int]) -> int:
+    return sum([value << _BITS * field for field, value in enumerate(values)])
+
+
+class _Computed(dict[int, int]):
+    """A function's values, which are computed on first use."""
+
+    def __init__(self, function: Callable[[int], int]) -> None:
+        self._function = function
+
+    def __missing__(self, key: int) -> int:
+        value = self[key] = self._function(key)
+        return value
+
+
 class Room:
-    """The nodes as a plan has left them. Nodes in the same state that admit the same shapes share their counts.
+    """The nodes as a plan has left them. Nodes in the same state share their counts.
+
+    A node's *state* is one integer, so that placing a pod is a subtraction of its shape's *step*. Its fields are the
+    free amounts in the order of ``Capacity.resources``; if pods share GPUs, those of the devices and whether the node
+    is vacated; and the node's class. Nodes of one class admit the same shapes. Each field has ``_ZERO`` added.
 
     A shape is counted from the first question about it. The nodes in ``vacated`` are those that pods are leaving, so
     that only their total free GPUs are known, and not those of each device.
@@ -31,7 +51,8 @@ class Room:
         self._basis: object = None
         self._position = 0
         self._totals: Int64Array = np.zeros(0, dtype=np.int64)
-        """By shape."""
+        """By shape. The other arrays have a column for each counted shape instead."""
+        self.steps = _Computed(self._step)
         self.vacated: set[int] = set()
         self._planned: set[int] = set()
         """The nodes whose states may differ from the table's."""
@@ -43,70 +64,59 @@ class Room:
         basis, self._position = (self._nodes.position, capacity.resources, capacity.shares_gpus), usage.position
         self.vacated.clear()
         if touched is None or basis != self._basis or len(self._columns) > 2 * jobs + _SPARE_SHAPES:
-            self._basis, self.states = basis, self._read(None)
-            self._by_resources: dict[int, State] = {}
-            self._steps: dict[int, State] = {}
-            self._forget_shapes()
-        else:
+            self._basis = basis
+            self._start()
+        elif rows or len(touched):
             rows.update(touched.tolist() if isinstance(touched, np.ndarray) else touched)
-            self._reread(rows)
+            known, keys, states, labels = self._by_resources, self._table.states.by_row, self.states, self._labels
+            if missing := [row for row in rows if keys[row] not in known]:
+                self._read(missing)
+            for row in rows.difference(missing) if missing else rows:
+                states[row] = known[keys[row]] + labels[row]
+            self._changed |= rows
         rows.clear()
 
-    def _reread(self, rows: set[int]) -> None:
-        known, keys, states, missing = self._by_resources, self._table.states.by_row, self.states, []
-        for row in rows:
-            if (state := known.get(keys[row])) is None:
-                missing.append(row)
-            else:
-                states[row] = state
-        self._changed |= rows
-        if missing:
-            reads_devices = self._capacity.shares_gpus or CLAIMED_GPUS in self._capacity.resources
-            for row, state in zip(missing, self._read(missing), strict=True):
-                states[row] = state
-                if not reads_devices:
-                    known[keys[row]] = state
-
-    def _read(self, rows: list[int] | None) -> list[State]:
+    def _amounts_of(self, rows: list[int] | None) -> Int64Array:
         free = self._capacity.free(rows=rows).T
-        if self._capacity.shares_gpus:
-            free = np.hstack([free, NodeView(self._table, rows).devices.free])
-        return list(map(tuple, free.tolist()))
+        return np.hstack([free, NodeView(self._table, rows).devices.free]) if self._capacity.shares_gpus else free
+
+    def _read(self, rows: list[int]) -> None:
+        reads_devices = self._capacity.shares_gpus or CLAIMED_GPUS in self._capacity.resources
+        for row, amounts in zip(rows, self._amounts_of(rows).tolist(), strict=True):
+            self.states[row] = (state := _packed(amounts) + self._zeros) + self._labels[row]
+            if not reads_devices:
+                self._by_resources[self._table.states.by_row[row]] = state
 
     # -- changes --------------------------------------------------------------------------------------------
 
-    def step(self, shape: int) -> State:
-        """Return what a pod of a shape takes from a state."""
-        if (step := self._steps.get(shape)) is None:
-            request = self._capacity.requests[shape].tolist()
-            step = self._steps[shape] = (*request, *[0] * (self._width - len(request)))
-        return step
+    def _step(self, shape: int) -> int:
+        return _packed(self._capacity.requests[shape].tolist())
 
     def add(self, placement: Placement, sign: int = 1) -> None:
         """Free the capacity of placed pods, or take it."""
-        states, operation, before, last_shape = self.states, add if sign > 0 else sub, None, -1
-        for node, shape in zip(*placement, strict=True):
+        states, steps, changed, planned = self.states, self.steps, self._changed, self._planned
+        for node, shape in zip(*placement):  # noqa: B905  # the keyword doubles the cost of this loop
             if node >= 0:
-                if states[node] is not before or shape != last_shape:
-                    before, last_shape = states[node], shape
-                    after = tuple(map(operation, before, self.step(shape)))
-                states[node] = after
-                self._changed.add(node)
-                self._planned.add(node)
+                states[node] += sign * steps[shape]
+                changed.add(node)
+                planned.add(node)
 
     def vacate(self, nodes: Iterable[int], *, undo: bool = False) -> set[int]:
         """Mark nodes that pods are leaving, or ``undo`` that, and return those that this has changed."""
         changed = set(nodes) if undo else set(nodes) - self.vacated - {-1}
         self.vacated ^= changed
-        self._changed |= changed
-        self._planned |= changed
+        for node in changed if self._capacity.shares_gpus else ():
+            self.states[node] += (-1 if undo else 1) << _BITS * (len(self._amounts) - 2)
+            self._changed.add(node)
+            self._planned.add(node)
         return changed
 
     # -- questions ------------------------------------------------------------------------------------------
 
     def free(self) -> Int64Array:
         """Return a copy of the free amounts, int64[resources, nodes]."""
-        self._update()
+        if self._changed:
+            self._update()
         return self._amounts[: len(self._capacity.resources)].take(self._ids, 1)
 
     def vacated_mask(self) -> BoolArray:
@@ -117,16 +127,22 @@ class Room:
 
     def holds(self, placement: Placement) -> bool:
         """Return whether the free amounts suffice for pods on given nodes."""
-        before = {node: self.states[node] for node in placement.rows if node >= 0}
-        self.add(placement, -1)
-        pairs = [pair for node, state in before.items() for pair in zip(self.states[node], state, strict=True)]
-        self.add(placement)
-        return all(left >= 0 or left == free for left, free in pairs)
+        taken: dict[int, int] = {}
+        for node, shape in zip(*placement, strict=True):
+            taken[node] = taken.get(node, 0) + self.steps[shape]
+        taken.pop(-1, None)
+        return all(self._times(step, self.states[node]) for node, step in taken.items())
 
     def counts(self, shape: int) -> Int64Array:
         """Return :meth:`Capacity.room`."""
         self.total(shape)
         return self._counts[:, self._columns[shape]].take(self._ids)
+
+    def counter(self, shape: int) -> Callable[[int], int]:
+        """Return a function from a state to the pods of a counted shape that fit, whatever its GPU devices hold."""
+        if (counts := self._counters.get(shape)) is None or len(counts) > len(self._counts):
+            counts = self._counters[shape] = _Computed(partial(self._count_one, shape))
+        return counts.__getitem__
 
     def total(self, shape: int) -> int:
         """Return how many pods of a shape fit in the cluster."""
@@ -139,11 +155,13 @@ class Room:
 
     def totals(self, shapes: Int64Array, *, exact: bool = True) -> Int64Array:
         """Return :meth:`total` of some shapes. Unless ``exact``, it is huge for those that have not been counted."""
-        self._update()
+        if self._changed:
+            self._update()
         if len(self._totals) < len(self._capacity.requests):
             self._totals = grown(self._totals, len(self._capacity.requests), _UNCOUNTED)
         totals = self._totals[shapes]
-        if exact and len(totals) and totals.item(totals.argmax()) == _UNCOUNTED:
+        is_complete = not exact or len(self._columns) == len(self._capacity.examples)
+        if not is_complete and len(totals) and totals.item(totals.argmax()) == _UNCOUNTED:
             for shape in np.unique(shapes[totals == _UNCOUNTED]).tolist():
                 self._add_shape(shape)
             totals = self._totals[shapes]
@@ -157,19 +175,23 @@ class Room:
 
     # -- counting -------------------------------------------------------------------------------------------
 
-    def _forget_shapes(self) -> None:
-        nodes, resources = len(self.states), len(self._capacity.resources)
-        self._width = len(self.states[0]) if nodes else resources
+    def _start(self) -> None:
+        """Read all nodes, and forget all shapes."""
+        amounts, resources = self._amounts_of(None), len(self._capacity.resources)
+        nodes, fields = len(amounts), amounts.shape[1] + self._capacity.shares_gpus + 1
+        self._zeros, states = _packed([_ZERO] * fields), 2 * nodes + _SPARE_STATES
+        self.states = [_packed(each) + self._zeros for each in amounts.tolist()]
         self._classes: Int64Array = np.zeros(nodes, dtype=np.int64)
-        """Nodes of one class admit the same shapes. ``_examples`` has a node of each."""
         self._examples = self._classes[:1].copy()
-        self._labels: list[tuple[int]] = [(0,)] * nodes
+        """A node of each class."""
+        self._labels = [0] * nodes
+        """What each node's class adds to its state."""
         self._columns: dict[int, int] = {}
+        self._counters: dict[int, _Computed] = {}
         self._shapes: Int64Array = np.zeros(0, dtype=np.int64)
         self._totals = np.full(len(self._capacity.requests), _UNCOUNTED)
-        fields, states = self._width + 1 + self._capacity.shares_gpus, 2 * nodes + _SPARE_STATES
         self._amounts: Int64Array = np.zeros((fields, states), dtype=np.int64)
-        """By state number: the state, whether the node is vacated if pods share GPUs, and the node's class."""
+        """The fields of each numbered state."""
         self._counts: Int64Array = np.zeros((states, _SPARE_SHAPES), dtype=np.int64)
         self._most: Int64Array = np.zeros((len(self._examples), _SPARE_SHAPES), dtype=np.int64)
         self._requests: Int64Array = np.zeros((2, resources, 1, _SPARE_SHAPES), dtype=np.int64)
@@ -183,57 +205,55 @@ class Room:
         self._examples = np.concatenate([self._examples, nodes[first]])
         self._most = np.concatenate([self._most, self._most[split]])
         for node in nodes.tolist():
-            self._labels[node] = (self._classes.item(node),)
+            before, self._labels[node] = (
+                self._labels[node],
+                self._classes.item(node) << _BITS * (len(self._amounts) - 1),
+            )
+            self.states[node] += self._labels[node] - before
             self._changed.add(node)
-
-    def _keys(self, nodes: Iterable[int]) -> list[State]:
-        states, labels = self.states, self._labels
-        if self._capacity.shares_gpus:
-            return [(*states[node], node in self.vacated, *labels[node]) for node in nodes]
-        return [states[node] + labels[node] for node in nodes]
 
     def _renumber(self) -> None:
         """Forget the states that no node is in."""
-        numbers: dict[State, int] = {}
-        ids = [numbers.setdefault(key, len(numbers)) for key in self._keys(range(len(self.states)))]
+        numbers: dict[int, int] = {}
+        ids = [numbers.setdefault(state, len(numbers)) for state in self.states]
         self._numbers, self._ids, self._changed = numbers, np.array(ids, dtype=np.intp), set[int]()
-        self._by_resources = {}
+        self._by_resources: dict[int, int] = {}
+        """States of class 0, by the node table's states."""
         self._learn(list(numbers))
         self._sums: Int64Array = self._counts[self._ids].sum(0)
         self._totals[self._shapes] = self._sums[: len(self._shapes)]
 
     def _update(self) -> None:
         """Move the nodes that have changed to the counts of their new states."""
-        if not self._changed:
-            return
-        numbers, ids, new, entered, left = self._numbers, self._ids.data, [], [], []
+        numbers, states, ids, new, moves = self._numbers, self.states, self._ids.data, [], dict[int, int]()
         if len(numbers) + len(self._changed) > len(self._counts):
             self._renumber()
             return
-        for node, key in zip(self._changed, self._keys(self._changed), strict=True):
-            if (number := numbers.get(key)) is None:
-                number = numbers[key] = len(numbers)
-                new.append(key)
-            if ids[node] != number:
-                left.append(ids[node])
-                entered.append(number)
-                ids[node] = number
+        for node in self._changed:
+            if (number := numbers.get(states[node])) is None:
+                number = numbers[states[node]] = len(numbers)
+                new.append(states[node])
+            if (before := ids[node]) != number:
+                moves[before], moves[number], ids[node] = moves.get(before, 0) - 1, moves.get(number, 0) + 1, number
         self._changed.clear()
         if new:
             self._learn(new)
-        if len(entered) == 1:
-            self._sums += self._counts[entered[0]] - self._counts[left[0]]
-        elif entered and sorted(entered) != sorted(left):
-            self._sums += np.add.reduce(self._counts.take(entered, 0) - self._counts.take(left, 0))
-        if entered:
+        for number, nodes in moves.items():
+            if nodes == 1:
+                self._sums += self._counts[number]
+            elif nodes == -1:
+                self._sums -= self._counts[number]
+            elif nodes:
+                self._sums += nodes * self._counts[number]
+        if any(moves.values()):
             self._totals[self._shapes] = self._sums[: len(self._shapes)]
 
-    def _learn(self, keys: list[State]) -> None:
+    def _learn(self, states: list[int]) -> None:
         """Count all shapes for the states that were numbered last."""
-        if keys:
-            states = slice(len(self._numbers) - len(keys), len(self._numbers))
-            self._amounts.T[states] = keys
-            self._count(states, slice(len(self._shapes)))
+        rows, fields = slice(len(self._numbers) - len(states), len(self._numbers)), len(self._amounts)
+        unpacked = b"".join([(state ^ self._zeros).to_bytes(8 * fields, "little") for state in states])
+        self._amounts.T[rows] = np.ndarray((len(states), fields), "<i8", unpacked)
+        self._count(rows, slice(len(self._shapes)))
 
     def _add_shape(self, shape: int) -> None:
         capacity, column, most = self._capacity, len(self._shapes), self._capacity.most(shape)
@@ -254,11 +274,25 @@ class Room:
         self._totals[shape] = self._sums[column] = self._counts[self._ids, column].sum()
 
     def _count(self, states: slice, columns: slice) -> None:
-        amounts, (divisors, unused) = np.maximum(self._amounts[:, states, None], 0), self._requests[..., columns]
-        counts, resources = self._counts[states, columns], len(divisors)
-        by_resource = amounts[:resources] // divisors + unused
-        np.minimum(np.minimum.reduce(by_resource), self._most[amounts[-1, :, 0], columns], out=counts)
+        amounts, requests = np.maximum(self._amounts[:, states, None], 0), self._requests[..., columns]
+        counts, resources = self._counts[states, columns], requests.shape[1]
+        by_resource = amounts[:resources] // requests[0]
+        by_resource += requests[1]
+        np.minimum(np.minimum.reduce(by_resource), self._most[:, columns].take(amounts[-1, :, 0], 0), out=counts)
         if self._capacity.shares_gpus:
             milli, devices = self._capacity.gpus[self._shapes[columns]].T
             on_devices = (amounts[resources:-2] // np.maximum(milli, 1)).sum(0) // np.maximum(devices, 1)
             np.minimum(counts, on_devices, out=counts, where=(amounts[-2] == 0) & (milli > 0))
+
+    def _count_one(self, shape: int, state: int) -> int:
+        most: int = self._most.item((state >> _BITS * (len(self._amounts) - 1)) - _ZERO, self._columns[shape])
+        return self._times(self.steps[shape], state, most)
+
+    @staticmethod
+    def _times(step: int, state: int, most: int = MANY) -> int:
+        """Return how many times a state has a step, at ``most``."""
+        while step:
+            if amount := step & _FIELD:
+                most = min(most, ((state & _FIELD) - _ZERO) // amount)
+            step, state = step >> _BITS, state >> _BITS
+        return max(most, 0)

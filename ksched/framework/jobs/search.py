@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import lru_cache
-from operator import add, sub
 from typing import NamedTuple
-
-import numpy as np
 
 from ksched.framework.jobs.capacity import NOWHERE, Capacity, Placement
 from ksched.framework.jobs.node_request import Fit
-from ksched.framework.jobs.room import Room, State
+from ksched.framework.jobs.room import Room
 from ksched.tables.arrays import Int64Array
 
 Victim = tuple[int, Placement]
@@ -34,13 +30,11 @@ class NodeSearch(NamedTuple):
         _, room, shapes, least, chosen_fit = self
         if chosen_fit or len(options) != 1 or len(set(shapes)) != 1:  # counts do not tell whether the pods fit
             return self._by_fitting(options, victims)
-        counts, limits = room.counts(shapes[0]), options[0]
-        if limits is not None:
-            counts = np.minimum(counts, np.maximum(limits, 0))
-        total = room.total(shapes[0]) if limits is None else int(counts.sum())
+        limits = options[0]
+        total = room.total(shapes[0]) if limits is None else int(room.counts(shapes[0]).clip(0, limits.clip(0)).sum())
         if total >= least:
             return room.fit(shapes, least, limits), []
-        if not (evicted := _choose(victims, least, self._running_count(counts, total, limits))):
+        if not (evicted := _choose(victims, least, self._running_count(total, limits))):
             return [], []
         vacated = room.vacate([node for _, pods in evicted for node in pods.rows])
         for _, pods in evicted:
@@ -67,31 +61,30 @@ class NodeSearch(NamedTuple):
         evicted = _choose(victims, least, lambda pods, sign: len(fit(pods, sign)))
         return (fit(NOWHERE) if evicted else []), evicted
 
-    def _running_count(self, counts: Int64Array, total: int, limits: Int64Array | None) -> _Release:
-        """Keep the ``total`` of ``counts`` as a cumulative sum, so that a victim costs only as much as it has pods."""
-        states, step, shape = self.room.states, self.room.step, self.shapes[0]
-        request, nodes = step(shape), dict[int, tuple[State, int]]()
-        most, now = self.capacity.most(shape, limits).item, counts.item
+    def _running_count(self, total: int, limits: Int64Array | None) -> _Release:
+        """Keep the ``total`` that fit as a cumulative sum, so that a victim costs only as much as it has pods."""
+        states, steps, freed = self.room.states, self.room.steps, dict[int, int]()
+        count = self.room.counter(self.shapes[0])
+        present = self.room.counts(self.shapes[0]) if self.capacity.shares_gpus else None
+
+        def limited(node: int, state: int) -> int:
+            # On a node without victims, single GPU devices count too.
+            fitting: int = present.item(node) if present is not None and state == states[node] else count(state)
+            return fitting if limits is None else min(fitting, max(limits.item(node), 0))
 
         def release(pods: Placement, sign: int) -> int:
             nonlocal total
-            for node, other in zip(*pods):  # noqa: B905  # the keyword doubles the cost of this loop
+            for node, shape in zip(*pods):  # noqa: B905  # the keyword doubles the cost of this loop
                 if node >= 0:
-                    left, before = nodes.get(node) or (states[node], now(node))
-                    left, count = _freed(left, step(other), sign, request)
-                    # On a node without victims, single GPU devices count too.
-                    count = min(count, most(node)) if left[0] > states[node][0] else now(node)
-                    nodes[node], total = (left, count), total + count - before
+                    before = freed.get(node) or states[node]
+                    after = freed[node] = before + sign * steps[shape]
+                    if limits is None and present is None:
+                        total += count(after) - count(before)
+                    else:
+                        total += limited(node, after) - limited(node, before)
             return total
 
         return release
-
-
-@lru_cache(maxsize=4096)
-def _freed(state: State, step: State, sign: int, request: State) -> tuple[State, int]:
-    """Return a state after a ``step`` is given back or taken, and how many times it then has the ``request``."""
-    left = tuple(map(add if sign > 0 else sub, state, step))
-    return left, max(min([free // amount for free, amount in zip(left, request, strict=True) if amount]), 0)
 
 
 def _choose(victims: Iterable[Victim], least: int, release: _Release) -> list[Victim]:
