@@ -17,10 +17,15 @@ class Dispatcher:
     """Sends every pod through the queue, and lets the scheduler decide as soon as it has popped one."""
 
     takes_pods = True
+    is_called_next = False
+    """Whether the event under way ends with :meth:`proceed`, which saves an event of its own."""
 
     def bypass(self, pods: Sequence[PodView]) -> bool:
         """Return whether the dispatcher itself will place or queue these pods, which have not been tried."""
         return False
+
+    def proceed(self) -> None:
+        """Deal with the pods that have bypassed the queue since ``is_called_next`` was set."""
 
     def hold(self, queued: QueuedPod) -> bool:
         """Return whether the dispatcher keeps a popped pod, to :meth:`Scheduler.conclude` its cycle later."""

@@ -226,34 +226,43 @@ class JobLevel:
     # -- planning -------------------------------------------------------------------------------------------
 
     def _step(self) -> None:
-        if self._scheduler.is_idle:
-            if self._admitted:
-                self._check_admitted()
-            if self._vacating:
-                self._keep_sizes()
-            if self._store.has_workers:
-                self._release_workers()
-            while not self._admit_next() and self._is_plan_due() and self._scheduler.is_idle:
-                self._plan()
-                if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
-                    self._needs_step = True
-                    break
-            else:
-                self._needs_step = self._needs_plan or self._needs_check or bool(self._admitted)
-            if not self._admitted:
-                self._store.sync(self._kernel.now)
-                if self._arrived and not self._needs_plan:
-                    self.reports.report_arrivals(self._arrived)
-                    self._arrived.clear()
+        scheduler, kernel = self._scheduler, self._kernel
+        while scheduler.is_idle:
+            scheduler.dispatcher.is_called_next = True
+            self._advance()
+            scheduler.dispatcher.proceed()
+            if not (self._needs_step and kernel.comes_next(PLAN_JOBS)):
+                break
         self._is_scheduled = False
-        self._scheduler.wake()
+        scheduler.wake()
 
-    def _is_plan_due(self) -> bool:
-        if self._needs_check and not self._needs_plan:
-            self._needs_check = False
+    def _advance(self) -> None:
+        """Admit the next job, after as many plans as that takes."""
+        if self._admitted:
+            self._check_admitted()
+        if self._vacating:
+            self._keep_sizes()
+        if self._store.has_workers:
+            self._release_workers()
+        while not (self.planner.starting and self._admit_next()):
+            if self._needs_check and not self._needs_plan:
+                self._needs_check = False
+                self._store.sync(self._kernel.now)
+                self._needs_plan = self._promise is None or self._promise.may_start()
+            if not (self._needs_plan and self._scheduler.is_idle):
+                self._needs_step = self._needs_plan or self._needs_check
+                break
+            self._plan()
+            if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
+                self._needs_step = True
+                break
+        if self._admitted:
+            self._needs_step = True
+        else:
             self._store.sync(self._kernel.now)
-            self._needs_plan = self._promise is None or self._promise.may_start()
-        return self._needs_plan
+            if self._arrived and not self._needs_plan:
+                self.reports.report_arrivals(self._arrived)
+                self._arrived.clear()
 
     def _plan(self) -> None:
         planner, now = self.planner, self._kernel.now
@@ -370,8 +379,6 @@ class JobLevel:
     def _admit_next(self) -> bool:
         """Hand the first job that can start to the queue (all, for a Place plugin); return whether there was one."""
         starting = self.planner.starting
-        if not starting:
-            return False
         first = next(iter(starting))
         is_plain = first.start is not None and not (first.start.is_reserved or self._in_batches)
         for job in [first] if is_plain else list(starting):
@@ -475,7 +482,8 @@ class JobLevel:
         job.start = None
         self.planner.starting.pop(job, None)
         self._store.dirty[job] = None
-        self._delete_workers(job, lambda uid: uid not in job.nodes)
+        if job.workers:
+            self._delete_workers(job, lambda uid: uid not in job.nodes)
 
     def _fits(self, job: Job, free: Int64Array) -> bool:
         shapes = job.shapes_at(max(job.min_size, len(job.nodes) + 1))[len(job.nodes) :]

@@ -57,8 +57,6 @@ class Placement(Dispatcher):
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
         self._is_due = self._has_enqueued = False
-        self.is_called_next = False
-        """Whether the event under way ends with :meth:`proceed`, which saves an event of its own."""
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
         self._choices: dict[str, DirectChoice | None] = {}
         first = next(iter(scheduler.frameworks.values()))
