@@ -69,8 +69,11 @@ class JobReports:
         if plan.has_holds or self._had_holds:
             rows = ((plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)).nonzero()[0].tolist()
         else:  # the other jobs waited for their turn in the last plan too
-            changed = [job.row for job in jobs.changed_jobs if job.row.reported and job.row.size < job.row.pods]
-            rows = sorted({*[jobs.columns.position(row) for row in changed if row.is_listed], *plan.changes})
+            rows = [*plan.changes]
+            for job in jobs.changed_jobs:
+                if job.row.reported and job.row.size < job.row.pods and job.row.is_listed:
+                    rows.append(jobs.columns.position(job.row))
+            rows.sort()
         self._had_holds = plan.has_holds
         for row in rows:
             job, size, code = jobs.record(row), plan.size_of(row), plan.reasons.item(row) if plan.has_holds else 0
@@ -86,7 +89,7 @@ class JobReports:
     def _report_wait(self, job: Job, code: int, size: int) -> None:
         job.row.reported = code
         if job.row.is_listed:
-            self._planner.store.columns.update(job.row)
+            self._planner.store.columns.update(job.row, "reported")
         if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
             plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
             self.emit(job, "wait", size, plugin, reason, pods)

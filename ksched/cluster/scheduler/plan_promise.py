@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import numpy as np
-
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
@@ -39,6 +37,5 @@ class PlanPromise:
         planner.reset_room()
         if self._blocked is not None:
             row = self._blocked.row
-            return row.waits and planner.room.total(row.shape) >= row.needed
-        waits = read("waits")
-        return bool(np.count_nonzero(planner.room.totals(read("shape")[waits]) >= read("needed")[waits]))
+            return planner.room.total(row.shape) >= row.threshold
+        return len((planner.room.totals(read("shape"), exact=False) >= read("threshold")).nonzero()[0]) > 0

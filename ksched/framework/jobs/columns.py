@@ -14,13 +14,14 @@ from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 
+NEVER = (1 << 63) - 1
 TEXT_COLUMNS = ("user", "tenant", "queue", "owner", "model")
 FIXED = dict.fromkeys(("id", "priority", *TEXT_COLUMNS), "q")
 FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), "d")
 """The type codes of the columns that a job is submitted with."""
 _TYPES = FIXED | {"expected_s": "d", "preempts": "b"}
 _CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since"), "q")
-_CHANGING |= dict.fromkeys(("admitted", "needed", "reported"), "q")
+_CHANGING |= dict.fromkeys(("admitted", "needed", "threshold", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
 _CHANGING |= dict.fromkeys(("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate"), "d")
 _DTYPES: dict[str, np.dtype[Any]] = {"q": np.dtype(np.int64), "d": np.dtype(np.float64), "b": np.dtype(np.bool_)}
@@ -30,20 +31,23 @@ class Row:
     """A job's values, by the names of their columns. ``ran_s``, ``service`` and ``done_s`` hold at the time ``since``.
 
     ``needed`` counts the pods that it takes to start, and is 0 where counts by node do not tell whether they fit.
-    ``reported`` is the number of the reason with which it was last reported as waiting, or -1.
+    ``threshold`` is that number while it ``waits``, and otherwise NEVER. ``reported`` is the number of the reason with
+    which it was last reported as waiting, or -1. ``remembered`` has its values in the policies' own columns while it
+    is not listed.
     """
 
-    shape = size = min_size = pods = max_size = limit = since = admitted = needed = 0
-    ran_s = service = done_s = ran_s_rate = service_rate = done_s_rate = 0.0
-    waits = stalled = elastic = False
-    user = tenant = queue = owner = model = 0
-    reported = -1
-    is_listed = False
-    remembered: dict[Hashable, float] | None = None
-    """Its values in the policies' own columns, while it is not listed."""
+    __slots__ = (*_CHANGING, *TEXT_COLUMNS, "id", "priority", "submit_s", "_template", "is_listed", "remembered")
 
     def __init__(self, number: int, template: PodView, submit_s: float) -> None:
         self.id, self.priority, self.submit_s, self._template = number, template.info.priority, submit_s, template
+        self.shape = self.size = self.min_size = self.pods = self.max_size = self.limit = self.since = 0
+        self.admitted = self.needed = self.threshold = self.user = self.tenant = self.queue = self.owner = (
+            self.model
+        ) = 0
+        self.ran_s = self.service = self.done_s = self.ran_s_rate = self.service_rate = self.done_s_rate = 0.0
+        self.waits = self.stalled = self.elastic = self.is_listed = False
+        self.reported = -1
+        self.remembered: dict[Hashable, float] | None = None
 
     @property
     def deadline_s(self) -> float:
@@ -101,11 +105,12 @@ class Columns:
         """Return where a row is or belongs."""
         return bisect_left(self.ids, row.id)
 
-    def update(self, row: Row) -> None:
-        """Write the values of a listed row again."""
-        at = bisect_left(self.ids, row.id)
-        for name, column in self._changing:
-            column[at] = getattr(row, name)
+    def update(self, row: Row, only: str = "") -> None:
+        """Write the values of a listed row again, unless the ``only`` one that has changed has no column yet."""
+        if not only or only in self._arrays:
+            at = bisect_left(self.ids, row.id)
+            for name, column in self._changing:
+                column[at] = getattr(row, name)
 
     def insert(self, row: Row, at: int) -> None:
         """List a row at its :meth:`position`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain, islice
 from math import ceil, isfinite
@@ -14,8 +14,9 @@ import numpy.typing as npt
 
 from ksched.errors import PluginError
 from ksched.framework.jobs.capacity import NOWHERE, Placement
+from ksched.framework.jobs.columns import NEVER
 from ksched.framework.jobs.node_request import Fit, NodeChooser
-from ksched.framework.jobs.search import NodeSearch
+from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
 from ksched.tables import PodView
@@ -186,32 +187,38 @@ class JobPlan:
             head_of_line: Stop at the first job that does not fit.
             count: Stop after this many starts.
         """
-        jobs, started = self._jobs, list[int]()
+        jobs, started = self._jobs, dict[int, None]()
         rows = self.given_order = order if order is self.given_order else self._rows(order)
         head_of_line |= self._planner.backfills
         if head_of_line or preempt or self._planner.preempts_by_priority:
             return self._fill_in_turn(rows, preempt, head_of_line, count)
         # Without preemption, free capacity only decreases, so a job that does not fit is not tried again.
-        shapes, needed, total = jobs.shape, self._needed(slice(None)), self._room.total
-        fits = (self._room.totals(shapes, exact=False) >= needed) & self.waiting
-        rows = rows[fits[rows]] if np.count_nonzero(fits) else _NO_ROWS
+        if self.changes or self.has_holds or self._planner.store.stalled:
+            needed = np.where(self.waiting, self._needed(slice(None)), NEVER)
+        else:
+            needed = jobs.columns.read("threshold")
+        shapes, room = jobs.columns.read("shape"), self._room
+        fits = room.totals(shapes, exact=False) >= needed
+        if not len(fits) or not fits.item(fits.argmax()):
+            return []
+        rows = rows[fits[rows]]
         while len(rows) and len(started) != count:
             row, rows = rows.item(0), rows[1:]
-            if (least := needed.item(row)) and total(shapes.item(row)) < least:
-                rows = rows[self._room.totals(shapes[rows], exact=False) >= needed[rows]]
+            if (least := needed.item(row)) and room.total(shapes.item(row)) < least:
+                rows = rows[room.totals(shapes[rows], exact=False) >= needed[rows]]
             elif self._start(row, None, None, _NO_ROWS) is None:
-                started.append(row)
+                started[row] = None
             elif len(rows):
                 rows = rows[self._still_possible(row, rows, False)]
-        return started
+        return list(started)
 
     def _fill_in_turn(self, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None) -> list[int]:
         """Do :meth:`fill` where a job that does not fit may block others or displace them."""
-        jobs, started = self._jobs, list[int]()
+        jobs, started, filtered_at = self._jobs, dict[int, None](), -1
         has_stalled = head_of_line and self._planner.store.stalled
         eligible = self.waiting | (jobs.stalled & ~jobs.running) if has_stalled else self.waiting
         if not len(positions := eligible[rows].nonzero()[0]):
-            return started
+            return []
         running = self.sizes[rows].nonzero()[0] if preempt else _NO_ROWS
         running_rows, running_at = rows[running], running.tolist()
         while len(positions) and len(started) != count:
@@ -221,18 +228,20 @@ class JobPlan:
                 continue  # it has just been preempted
             victims = self._protected_last(row, running_rows[ahead:][::-1]) if preempt else self.outranked(row)
             if self._start(row, None, None, victims) is None:
-                started.append(row)
+                started[row] = None
             elif head_of_line and not self.size_of(row):
                 self.blocked = row
                 break
             elif not head_of_line and len(positions):
-                may_preempt = positions < running_at[-1] if running_at and positions[0] < running_at[-1] else False
+                may_preempt: BoolArray | bool = bool(running_at) and positions.item(0) < running_at[-1]
+                if may_preempt and filtered_at != len(started):  # otherwise the others have been ruled out
+                    may_preempt, filtered_at = positions < running_at[-1], len(started)
                 positions = positions[self._still_possible(row, rows[positions], may_preempt)]
         # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
         if started and preempt and not (head_of_line or self.capacity.shares_gpus):
             for row in running_rows[self.sizes[running_rows] == 0].tolist():
                 self._resume_in_place(row)
-        return started
+        return list(started)
 
     def _resume_in_place(self, row: int) -> None:
         """Let a victim stay whose nodes a later preemption has freed."""
@@ -249,7 +258,7 @@ class JobPlan:
             may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
         if may_preempt is False or not (preemptors := np.count_nonzero(may_preempt)):
             kept = self.may_fit_on_nodes(rows).nonzero()[0]
-        elif preemptors < len(rows):
+        elif may_preempt is not True and preemptors < len(rows):
             kept = (self.may_fit(rows) | may_preempt).nonzero()[0]
         rows, kept = (rows, np.arange(len(rows))) if kept is None else (rows[kept], kept)
         own = jobs.record(failed).row
@@ -461,7 +470,7 @@ class JobPlan:
             NodeSearch(self.capacity, room, job.shapes_at(most)[len(kept.rows) :], least, chosen_fit),
             None if limits is None else limits - np.bincount(np.array(kept.rows, dtype=int), minlength=len(limits)),
             stopped if stays else chain(stopped, [job]),
-            lambda: ((each, pods) for each in victims.tolist() if each != row and (pods := self.placement(each)).rows),
+            lambda: self._victims(victims, row),
         )
         if vacated:
             room.vacate(vacated, undo=True)
@@ -479,6 +488,13 @@ class JobPlan:
         if not nodes:
             del self.changes[row]
         return None
+
+    def _victims(self, rows: IntArray, preemptor: int) -> Iterator[Victim]:
+        changes, listed, present = self.changes, self._planner.store.listed, self._planner.store.placement
+        for row in rows.tolist():
+            pods = changes[row].placement if row in changes else present(listed[row])
+            if pods.rows and row != preemptor:
+                yield row, pods
 
     def _is_within(self, row: int, limits: Int64Array | None) -> bool:
         return limits is None or bool((np.bincount(self._jobs.nodes(row), minlength=len(limits)) <= limits).all())

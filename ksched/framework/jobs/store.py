@@ -8,7 +8,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.framework.jobs.capacity import Capacity, Placement
-from ksched.framework.jobs.columns import FIXED, TEXT_COLUMNS, Columns, Row
+from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
@@ -258,9 +258,10 @@ class JobStore:
             else:
                 nodes.pop(uid, None)
         if start is None and len(job.pods) > len(job.workers):
-            is_ordered = not job.workers and (not nodes or len(job.pods) == 1)
-            own = job.pods.values() if is_ordered else [job.pods[u] for u in nodes | job.pods if u not in job.workers]
+            own = [pod for uid, pod in job.pods.items() if uid not in job.workers] if job.workers else job.pods.values()
             job.shapes = capacity.shapes_of(list(own))
+            if nodes and job.shapes.count(job.shapes[0]) < len(job.shapes):
+                job.shapes = capacity.shapes_of([job.pods[uid] for uid in nodes | job.pods if uid not in job.workers])
             job.own, job.min_size = len(job.shapes), quorum(self._objects, pod)
             if job.submitted and job.own >= job.min_size:
                 job.shapes, job.min_size = job.shapes_at(max(job.submitted, job.own)), pod.gang_min
@@ -274,9 +275,11 @@ class JobStore:
         row.waits = exists and size < row.limit and size < pods
         # Counts by node say nothing about pods that differ, or about a job that may stay where it is.
         row.needed = 0 if size or shape in capacity.means else job.min_size
+        row.threshold = row.needed if row.waits else NEVER
         row.admitted = len(nodes | job.queued) if job.queued else placed
         row.stalled = row.admitted > placed
-        (self.stalled.add if row.stalled else self.stalled.discard)(job)
+        if row.stalled or self.stalled:
+            (self.stalled.add if row.stalled else self.stalled.discard)(job)
         if row.ran_s_rate or row.done_s_rate:
             elapsed = (now - row.since) / SECOND
             row.ran_s += row.ran_s_rate * elapsed

@@ -296,3 +296,11 @@ def test_a_gang_may_fit_if_its_small_pod_is_enough_to_start():
 def test_jobs_that_arrive_before_the_first_node_count_as_changed():
     script = Scripted([], pod("a"))
     assert script.ask(lambda plan, jobs: jobs.changed.tolist(), *nodes(1)) == [0]
+
+
+@pytest.mark.parametrize("preempt", [False, True])
+def test_a_row_that_an_order_repeats_starts_once(preempt):
+    def fill(plan, jobs):
+        return plan.fill([0, 0, 1], preempt=preempt, count=2)
+
+    assert Scripted(nodes(4)).ask(fill, pod("a", cpu=1), pod("b", cpu=1)) == [0, 1]
