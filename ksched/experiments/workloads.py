@@ -24,7 +24,7 @@ from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
-from ksched.traces.edit.resampling import Unit
+from ksched.traces.edit.resampling import Unit, block_length
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -88,6 +88,7 @@ class Workloads:
         self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
+        self._block = cache(lambda source, edits: block_length(self._build(source, edits).tables()))
         self._summary = cache(self._summarize)
         self.nodes = cache(self._all_nodes)
 
@@ -124,10 +125,11 @@ class Workloads:
         with _located(fragment):
             unit = self._resampled_unit(model)
             source = self._source(model, seed if options and options.draws and not unit else None)
+            undrawn = edits.model_copy(update={"draw": None})
             if unit and seed != replicates.RECORDED_SEED:
                 edits = edits.model_copy(update={"draw": abs(seed), "resample": unit})
         with _located(fragment) if edits.draw and unit else nullcontext():
-            trace = self._summary(source, "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True))
+            trace = self._summary(source, _as_json(edits))
         estimates = model.replay.estimates
         if estimates is not None and estimates.source == "requested" and not trace.asks_run_times:
             raise InputError(
@@ -140,7 +142,9 @@ class Workloads:
             found = whole if options is None else self._replicate(whole, options, seed)
         if unit and found.replicate is not None:
             label = "the trace itself" if seed == replicates.RECORDED_SEED else found.replicate["label"]
-            return replace(found, replicate=found.replicate | {"resampled": unit, "label": label})
+            with _located(fragment):
+                block = {"block_us": self._block(source, _as_json(undrawn))} if unit == "days" else {}
+            return replace(found, replicate=found.replicate | {"resampled": unit, "label": label} | block)
         return found
 
     def is_resampled(self, fragment: Fragment) -> bool:
@@ -215,6 +219,10 @@ class Workloads:
             )
         replicate = {"kind": kind, "index": seed, "label": label, "measure_from_us": start, "measure_to_us": end}
         return RunWorkload(summary, whole.replay, seed, replicate)
+
+
+def _as_json(edits: TraceEdits) -> str:
+    return "" if edits == TraceEdits() else edits.model_dump_json(exclude_defaults=True)
 
 
 def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:

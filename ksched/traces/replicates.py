@@ -59,8 +59,8 @@ class ReplicateOptions(Options):
     )
     resample: Unit | None = Field(
         None,
-        description="what the draws resample: blocks of whole days, or users; default: days, unless the trace has a "
-        "generator",
+        description="what the draws resample: blocks of days (shorter ones in a trace of up to three days), or users; "
+        "default: days, unless the trace has a generator",
     )
     windows: PositiveInt | None = Field(
         None,

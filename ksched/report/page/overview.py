@@ -7,6 +7,7 @@ import re
 from collections.abc import Sequence
 from statistics import fmean
 
+from ksched.common import nouns
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
 from ksched.report.metrics.registry import RESOURCE_NAMES
@@ -18,6 +19,7 @@ from ksched.result_directory.layout import POLICIES_FILE, read_json
 MOST_NAMED = 3
 """Workloads that are described on the first screen."""
 _ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
+_DAY_US = 86_400_000_000
 _VARIED = {"window": "windows of the trace", "draw": "draws of the generator"}
 
 
@@ -68,7 +70,7 @@ def scope(comparison: Comparison) -> str:
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
             opening = f"Values are those of {extent} {count} windows."
         elif comparison.resampled:
-            units = " or ".join(dict.fromkeys(comparison.resampled.values()))
+            units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
             opening = f"Values are those of {subject}; intervals describe {count} workloads resampled from its {units}."
         sentences.append(opening)
@@ -78,6 +80,17 @@ def scope(comparison: Comparison) -> str:
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")
     return " ".join([*sentences, *_percentile_note(comparison, [separating_column(comparison)])])
+
+
+def _resampled_parts(comparison: Comparison, workload: str) -> str:
+    """Name what the draws of a recorded trace consist of."""
+    if comparison.resampled[workload] == "users":
+        return "users"
+    length = next(iter(comparison.runs[workload].values()))[0].replicate.get("block_us")
+    if length is None:
+        return "blocks of time"
+    days, rest = divmod(length, _DAY_US)
+    return f"blocks of {scale('s', length / 1e6).value(length / 1e6) if rest else nouns.count(days, 'day')}"
 
 
 def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[str]:

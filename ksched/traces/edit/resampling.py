@@ -25,7 +25,7 @@ _DAY = 86_400_000_000
 _BLOCKS = 4
 """Blocks are a quarter of the trace long, so that a draw keeps its backlogs."""
 _STEPS = 48
-"""A trace of under four days is cut into so many steps instead of days."""
+"""A trace of up to three days is cut into so many steps instead of days."""
 _Part = tuple[Array, Array]
 """The workloads of one block or user, and the time by which each is shifted."""
 
@@ -36,14 +36,8 @@ def resampled(tables: Tables, by: Unit, draw: int) -> Change:
     What is not an arrival stays as it is: permanent services, DaemonSets, jobs that run at the start, and the nodes.
     """
     workloads = tables["workloads"]
-    group = together(workloads)
-    arrival = np.full(int(group.max()) + 1, np.iinfo(np.int64).max)
-    np.minimum.at(arrival, group, column(workloads, "t_submit"))
-    stays = np.isin(group, group[_permanent(tables)])
+    group, stays, offsets = _arrivals(tables)
     rows = np.flatnonzero(~stays)
-    if len(np.unique(arrival[group[rows]])) < _BLOCKS:
-        raise InputError("the jobs arrive at too few distinct times to be resampled", hint="use seeds instead of draws")
-    offsets = arrival[group[rows]] - arrival[group[rows]].min()
     random = np.random.Generator(np.random.PCG64([draw, 3]))
     users = _users(workloads, group)[rows] if by == "users" else None
     parts: list[_Part] = []
@@ -52,6 +46,25 @@ def resampled(tables: Tables, by: Unit, draw: int) -> Change:
         parts = [(rows[chosen], shift) for chosen, shift in drawn]
     result = _assembled(tables, [(np.flatnonzero(stays), np.zeros(stays.sum(), dtype=np.int64)), *parts])
     return Change(result, f"{result['workloads'].num_rows:,} jobs from {workloads.num_rows:,}")
+
+
+def block_length(tables: Tables) -> int:
+    """Return the length (us) of the blocks that a draw by days consists of."""
+    step, count = _steps(_arrivals(tables)[2], (_DAY, _BLOCKS))
+    return count // _BLOCKS * step
+
+
+def _arrivals(tables: Tables) -> tuple[Array, Array, Array]:
+    """Return each workload's group, whether it stays, and for those that move the time since the first arrival."""
+    workloads = tables["workloads"]
+    group = together(workloads)
+    arrival = np.full(int(group.max()) + 1, np.iinfo(np.int64).max)
+    np.minimum.at(arrival, group, column(workloads, "t_submit"))
+    stays = np.isin(group, group[_permanent(tables)])
+    times = arrival[group[~stays]]
+    if len(np.unique(times)) < _BLOCKS:
+        raise InputError("the jobs arrive at too few distinct times to be resampled", hint="use seeds instead of draws")
+    return group, stays, times - times.min()
 
 
 def _permanent(tables: Tables) -> Array:

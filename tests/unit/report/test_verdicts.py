@@ -1,13 +1,17 @@
 """When simulated policies get a verdict, and what is stated beside it."""
 
+import io
+
 import numpy as np
 import pandas as pd
 import pytest
+from rich.console import Console
 
 import ksched
 from ksched.report.analysis.estimates import NOT_ON_TRACE, OPPOSITE_MEANS
 from ksched.report.export.latex import escape, main_table
-from ksched.report.page import summary
+from ksched.report.page import html, summary
+from ksched.report.page.screen import one_screen
 from ksched.report.page.sections.explanation import bounds_of, cause, gap_closed
 from ksched.report.page.terms import display_name
 from ksched.traces import from_jobs
@@ -99,6 +103,24 @@ def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):
     assert (row["verdict"], row["n_better"], row["p_typical"]) == ("better", 8, 2 / 2**8)
     assert eight_draws.row("sjf", eight_draws.workloads[0], "job_wait_p99")["verdict"] == "worse"
     assert "sjf does best" in summary.finding(eight_draws) and "resampled" in summary.finding(eight_draws)
+
+
+@pytest.mark.parametrize(
+    ("gap", "by", "parts"),
+    [
+        (300, "days", "blocks of 60.0 min"),  # 48 jobs in four hours
+        (9_000, "days", "blocks of 1 day"),  # in five days
+        (21_600, "days", "blocks of 3 days"),  # in twelve days
+        (300, "users", "users"),
+    ],
+)
+def test_the_finding_names_what_was_resampled(gap, by, parts):
+    jobs = queue(user=list("abcd") * 12).assign(submit=gap * np.arange(48))
+    result = evaluate(POLICIES, jobs, replicates={"draws": 2, "resample": by})
+    console = Console(width=1000, file=io.StringIO())
+    console.print(one_screen(result.comparison, 1000))
+    for text in (console.file.getvalue(), html.render(result.comparison, {})):
+        assert f"2 workloads resampled from its {parts}." in text.replace("\u00a0", " ")
 
 
 def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():
