@@ -56,9 +56,19 @@ def is_profile_file(path: Path) -> bool:
     return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
 
 
-def split_names(text: str, base: Path = Path()) -> list[str]:
-    """Split ``A+B``, unless the plus sign is part of the path of a plugin's file."""
-    return [text] if os.path.isfile(base / text.rpartition(":")[0]) else text.split("+")
+def split_names(text: str, base: Path = Path(), where: str | None = None) -> list[str]:
+    """Split ``A+B``, unless the plus sign is part of the path of a plugin's file. No part may be empty."""
+    names = [text] if os.path.isfile(base / text.rpartition(":")[0]) else text.split("+")
+    given = [name.strip() for name in names if name.strip()]
+    if not given:
+        hint = f"name one, such as {DEFAULT} or fcfs+best-fit; `ksched plugins list` shows what is installed"
+        raise InputError(f"the policy {text!r} has no name", where=where, hint=hint)
+    if len(given) < len(names):
+        hint = f"write {'+'.join(given)}, or add the missing name, as in fcfs+best-fit"
+        raise InputError(
+            f"the policy {text!r} has an empty part: '+' needs a name on each side", where=where, hint=hint
+        )
+    return names
 
 
 def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str | None = None) -> dict[str, Any]:
@@ -98,7 +108,7 @@ def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> di
     if text is None or is_profile_file(folder / text) or ("/" in text and ":" not in text):
         return dict(keys)
     expanded = {key: value for key, value in keys.items() if key != "profile"}
-    for key, value in fragment_of_names(split_names(text, folder), folder, where).items():
+    for key, value in fragment_of_names(split_names(text, folder, where), folder, where).items():
         other = expanded.get(key) or type(value)()
         if type(other) is not type(value):
             hint = "write the other plugins as a list"

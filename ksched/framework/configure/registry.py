@@ -179,7 +179,11 @@ def suggestion(name: str, known: Iterable[str]) -> str:
 
 def load_class(reference: str, *, base: Path | None = None, where: str | None = None) -> type:
     """Load any class named ``module:Class`` or ``path/to/file.py:Class``."""
-    target, _, attribute = reference.rpartition(":")
+    target, colon, attribute = reference.rpartition(":")
+    if colon and not (target and attribute):
+        problem = "no class after" if target else "no module or file before"
+        hint = f"write {target or 'my_policy.py'}:{attribute or 'MyPolicy'}"
+        raise InputError(f"{reference!r} names {problem} the colon", where=where, hint=hint)
     if target.endswith(SNAPSHOT):
         from ksched.framework.configure import snapshots  # most runs need no cloudpickle
 

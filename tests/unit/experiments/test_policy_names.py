@@ -79,6 +79,24 @@ def test_contradictions_and_typos_are_errors(keys, message):
         effective(keys)
 
 
+@pytest.mark.parametrize(
+    ("text", "problem", "fix"),
+    [
+        ("fcfs++", "empty part", "write fcfs,"),
+        ("+fcfs", "empty part", "write fcfs,"),
+        ("fcfs+ +BestFit", "empty part", "write fcfs+BestFit,"),
+        ("+", "no name", "such as default"),
+        ("mine.py:", "no class", "write mine.py:MyPolicy"),
+        (":Mine", "no module or file", "write my_policy.py:Mine"),
+    ],
+)
+def test_an_empty_part_of_a_name_is_an_error_with_the_input_and_the_fix(text, problem, fix):
+    for read in (Inputs().policy, lambda one: given_policy(one).load(), lambda one: effective({"profile": one})):
+        with pytest.raises(InputError, match=problem) as caught:
+            read(text)
+        assert repr(text) in caught.value.message and fix in caught.value.hint
+
+
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no /dev/fd")
 def test_a_configuration_may_come_through_a_pipe():
     reading, writing = os.pipe()
