@@ -6,6 +6,9 @@ import json
 import re
 from pathlib import Path
 
+import yaml
+
+from ksched.experiments.policy_names import QUEUE_POLICIES
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
@@ -54,18 +57,6 @@ axes:
 {seeds}
 trace: {trace}
 """
-_QUEUE_POLICIES = """\
-    # Jobs start strictly in the order of submission.
-    fcfs:
-      plugins: [Fifo, GpuShare]
-      args: {Fifo: {headOfLine: true}}
-    # In the same order, but a later job may start if it does not delay the first.
-    backfill:
-      plugins: [Fifo, Backfill, GpuShare]
-    # The shortest estimated run time first.
-    shortest-first:
-      plugins: [ShortestJobFirst, GpuShare]
-"""
 _DRAWS = 12
 _QUESTIONS = {
     "snapshot": "How many nodes does tighter packing free, and how much does it concentrate services?",
@@ -103,10 +94,8 @@ def experiment_of_trace(
         fragment["replicates"], seeds = options, ""
     more = primary = ""
     if replicate and not is_cluster(trace) and _has_batch_jobs(trace):
-        has_limits = bool(valid(trace.workloads, "requested_runtime_us").all())
-        fragment["replay"] = {"estimates": "requested" if has_limits else "run-time"}
-        more = _QUEUE_POLICIES if has_limits else _QUEUE_POLICIES.replace("backfill:", "backfill-oracle:")
-        more = more if has_limits else more.replace("shortest-first:", "shortest-oracle:")
+        estimates = "requested" if valid(trace.workloads, "requested_runtime_us").all() else "run-time"
+        fragment["replay"], more = {"estimates": estimates}, _queue_policies(estimates)
         primary = "primary: [job_wait_mean, job_wait_p99]\n"
     clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
     parts = {"name": json.dumps(clean), "seeds": seeds, "trace": json.dumps(fragment)}
@@ -118,6 +107,17 @@ def experiment_of_trace(
     kubernetes = f'kubernetes: "{version}"\n' if version else ""
     question = _QUESTIONS.get(trace.manifest.replay_mode, _QUESTIONS["timestamp"])
     return _OF_CLUSTER.format(**parts, kubernetes=kubernetes, question=question), folder
+
+
+def _queue_policies(estimates: str) -> str:
+    """Write the queue policies that go with these estimates as values of the axis ``policy``."""
+    lines = []
+    for name, policy in QUEUE_POLICIES.items():
+        if policy.estimates in (None, estimates):
+            lines += [f"# {policy.description}", f"{name}:", f"  plugins: [{', '.join(policy.plugins)}, GpuShare]"]
+            if policy.args:
+                lines.append(f"  args: {yaml.safe_dump(policy.args, default_flow_style=True).strip()}")
+    return "".join(f"    {line}\n" for line in lines)
 
 
 def _has_batch_jobs(trace: Trace) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from ksched.documents import load_documents
 from ksched.errors import InputError
@@ -16,27 +16,37 @@ from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.protocols import implements
 
 DEFAULT = "default"
-_QUEUE_POLICIES = {
-    "fcfs": ["Fifo"],
-    "backfill": ["Fifo", "Backfill"],
-    "backfill-oracle": ["Fifo", "Backfill"],
-    "shortest-first": ["ShortestJobFirst"],
-    "shortest-oracle": ["ShortestJobFirst"],
+
+
+class QueuePolicy(NamedTuple):
+    """What a name such as ``backfill`` stands for. ``estimates`` is the replay option that it needs, if any."""
+
+    description: str
+    plugins: tuple[str, ...]
+    estimates: str | None = None
+    args: Mapping[str, Mapping[str, Any]] = {}
+
+
+_BACKFILL = QueuePolicy(
+    "In the same order, but a later job may start if it does not delay the first.", ("Fifo", "Backfill")
+)
+_SHORTEST = QueuePolicy("The shortest estimated run time first.", ("ShortestJobFirst",))
+QUEUE_POLICIES = {
+    "fcfs": QueuePolicy(
+        "Jobs start strictly in the order of submission.", ("Fifo",), args={"Fifo": {"headOfLine": True}}
+    ),
+    "backfill": _BACKFILL._replace(estimates="requested"),
+    "backfill-oracle": _BACKFILL._replace(estimates="run-time"),
+    "shortest-first": _SHORTEST._replace(estimates="requested"),
+    "shortest-oracle": _SHORTEST._replace(estimates="run-time"),
 }
-"""The queue policies that ``ksched compare TRACE`` names, and their plugins."""
-_ARGS = {"fcfs": {"Fifo": {"headOfLine": True}}}
-_ESTIMATES = {
-    "backfill": "requested",
-    "shortest-first": "requested",
-    "backfill-oracle": "run-time",
-    "shortest-oracle": "run-time",
-}
+"""The queue policies of ``ksched compare TRACE``, by name."""
 
 
 def plugins_of(name: str) -> list[str]:
     """Return the plugins that a name stands for. A plugin may be spelled as in reports: ``best-fit`` is BestFit."""
-    if name in _QUEUE_POLICIES:
-        return list(_QUEUE_POLICIES[name])
+    if name in QUEUE_POLICIES:
+        return list(QUEUE_POLICIES[name].plugins)
     known = (*SCORING_STRATEGIES, *registry.registered()) if name.islower() else ()
     spelled = [one for one in known if one.lower() == name.replace("-", "")]
     return spelled if len(spelled) == 1 and name not in known else [name]
@@ -44,7 +54,8 @@ def plugins_of(name: str) -> list[str]:
 
 def implied_estimates(policies: Iterable[str], where: str) -> str | None:
     """Return the replay's ``estimates`` that names such as ``backfill-oracle`` imply; None if they imply none."""
-    names = {_ESTIMATES[name]: name for text in policies for name in split_names(text) if name in _ESTIMATES}
+    given = (name for text in policies for name in split_names(text, where=where) if name in QUEUE_POLICIES)
+    names = {estimates: name for name in given if (estimates := QUEUE_POLICIES[name].estimates)}
     if len(names) > 1:
         problem = f"{' and '.join(names.values())} need different estimates, but all policies get the same"
         raise InputError(problem, where=where, hint="run them separately")
@@ -76,7 +87,8 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
 
     If any of them scores, they replace the default scores.
     """
-    args = {plugin: dict(values) for name in names for plugin, values in _ARGS.get(name, {}).items()}
+    queued = (QUEUE_POLICIES[name] for name in names if name in QUEUE_POLICIES)
+    args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
     names = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name)]
     plugins = [name for name in names if name not in SCORING_STRATEGIES]
     classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}

@@ -146,6 +146,24 @@ def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
         assert given_policy(name).load().effective() == effective(keys), name
 
 
+@pytest.mark.parametrize(
+    ("limit", "estimates", "backfill", "shortest"),
+    [
+        ({}, "run-time", "backfill-oracle", "shortest-oracle"),
+        ({"time_limit": 200}, "requested", "backfill", "shortest-first"),
+    ],
+)
+def test_compare_adds_the_queue_policies_for_the_estimates_of_a_trace(tmp_path, limit, estimates, backfill, shortest):
+    write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
+    experiment = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", replicate=2)[0])
+    assert experiment["trace"]["replay"] == {"estimates": estimates}
+    assert list(experiment["axes"]["policy"].items())[3:] == [
+        ("fcfs", {"plugins": ["Fifo", "GpuShare"], "args": {"Fifo": {"headOfLine": True}}}),
+        (backfill, {"plugins": ["Fifo", "Backfill", "GpuShare"]}),
+        (shortest, {"plugins": ["ShortestJobFirst", "GpuShare"]}),
+    ]
+
+
 def test_a_printed_name_combines_with_other_names_and_arguments():
     assert effective({"profile": "fcfs+best-fit"}) == effective(
         {"plugins": ["Fifo"], "score": {"BestFit": 1}, "args": {"Fifo": {"headOfLine": True}}}
