@@ -14,7 +14,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
-from ksched.report.page import summary, validity
+from ksched.report.page import markup, summary, validity
 from ksched.report.page.headlines import (
     Column,
     legends,
@@ -308,9 +308,10 @@ def _template(name: str) -> Template:
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("ksched.report"),
         autoescape=True,
+        finalize=markup.with_code,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters["unbroken"] = _unbroken
+    environment.filters |= {"unbroken": _unbroken, "plain": markup.plain}
     return environment.get_template(name)
