@@ -45,6 +45,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces.replicates import RECORDED_SEED
+from ksched.traces.schema import ImportWarningRecord
 
 MANY_CELLS = 10_000
 """A larger sweep is probably a mistake, and needs confirmation."""
@@ -55,6 +56,12 @@ class ImportNotes(NamedTuple):
 
     columns: dict[str, str]
     notes: tuple[str, ...]
+    warnings: tuple[ImportWarningRecord, ...] = ()
+    is_dump: bool = False
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the entry in plan.json. Each warning has its note, by which a report finds it in a run."""
+        return self._asdict() | {"warnings": [one.model_dump() | {"note": one.note} for one in self.warnings]}
 
 
 @dataclass(frozen=True)
@@ -92,7 +99,7 @@ class Plan:
             "baseline": experiment.baseline,
             "axes": experiment.axis_values,
             "unresolved": self.unresolved,
-            **({"imports": {name: one._asdict() for name, one in self.imports.items()}} if self.imports else {}),
+            **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
             "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
         }
 
@@ -205,8 +212,10 @@ class _Resolver:
         if (trace.gangs or trace.one_per_node) and replay["mode"] != "inflate":
             policy = self._policy(cell.policy, kubernetes, gangs=True, apart=trace.one_per_node)
         if trace.notes or trace.columns:
-            _, notes = self.imports.get(trace.name, ({}, ()))
-            self.imports[trace.name] = ImportNotes(trace.columns, tuple(dict.fromkeys([*notes, *trace.notes])))
+            earlier = self.imports.get(trace.name, ImportNotes({}, ()))
+            notes = tuple(dict.fromkeys([*earlier.notes, *trace.notes]))
+            records = tuple(dict.fromkeys([*earlier.warnings, *trace.warnings]))
+            self.imports[trace.name] = ImportNotes(trace.columns, notes, records, trace.is_dump)
         if claims_gpus(replay):
             _check_claims(policy, trace, kubernetes, cell.trace.where())
         key = canonical_json([cell.cluster.data, cell.policy.data, cell.trace.data, trace.content_hash])

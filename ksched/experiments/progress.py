@@ -22,7 +22,7 @@ _shown: set[tuple[str, tuple[str, ...]]] = set()
 
 def show_import_notes(plan: Plan) -> None:
     """Print the notes of a plan's traces to standard error, once per process."""
-    for name, (_, notes) in plan.imports.items():
+    for name, (_, notes, *_) in plan.imports.items():
         if (name, notes) not in _shown:
             _shown.add((name, notes))
             sys.stderr.writelines(f"trace {name}: {note}\n" for note in notes)

@@ -30,6 +30,7 @@ from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.replicates import ReplicateOptions
+from ksched.traces.schema import ImportWarningRecord
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column
 
@@ -68,6 +69,9 @@ class TraceSummary:
     """What its import inferred, changed or left out."""
     window: TraceWindow | None = None
     pods: int = 0
+    warnings: tuple[ImportWarningRecord, ...] = ()
+    is_dump: bool = False
+    """Whether it is a Kubernetes cluster at one moment."""
 
 
 @dataclass(frozen=True)
@@ -190,6 +194,8 @@ class Workloads:
             trace.manifest.columns,
             trace.notes,
             pods=trace.pods.num_rows,
+            warnings=trace.manifest.warnings,
+            is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
         )
 
     def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:

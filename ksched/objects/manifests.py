@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Any, Final, Literal, NamedTuple
 
 from pydantic import ValidationError
 
@@ -38,12 +38,20 @@ from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.unmodelled import advice_for, group_of
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
-UNREADABLE: Final = "left out, as it cannot be read: "
-"""How the warning about malformed live objects begins."""
+
+
+class Skipped(NamedTuple):
+    """Objects that were not read. ``names`` are their kinds, or for unreadable ones their places and errors."""
+
+    reason: Literal["unmodelled-kind", "irrelevant-kind", "unreadable-object"]
+    number: int
+    names: tuple[str, ...]
 
 
 class ManifestWarning(UserWarning):
     """A probable mistake in a manifest."""
+
+    skipped: Skipped | None = None
 
 
 class UnknownFieldWarning(ManifestWarning):
@@ -105,8 +113,10 @@ def objects_in(
     for document in documents:
         reading.add(document)
     reading.pending_warnings.warn(level + 1)
-    for category, message in reading.summary():
-        warnings.warn(f"{place}: {message}" if place else message, category, stacklevel=level)
+    for category, message, skipped in reading.summary():
+        warning = category(f"{place}: {message}" if place else message)
+        warning.skipped = skipped
+        warnings.warn(warning, stacklevel=level)
     return reading.objects
 
 
@@ -207,20 +217,23 @@ class _Reading:
         else:
             self._unmodelled[group, kind] += 1
 
-    def summary(self) -> Iterator[tuple[type[Warning], str]]:
+    def summary(self) -> Iterator[tuple[type[ManifestWarning], str, Skipped | None]]:
         """Yield one warning per reason for which objects were skipped."""
         for (group, kind), count in self._unmodelled.items():
-            yield ManifestWarning, f"{kind} of {group} ({count} left out) {advice_for(group, kind)}"
+            text = f"{kind} of {group} ({count} left out) {advice_for(group, kind)}"
+            yield ManifestWarning, text, Skipped("unmodelled-kind", count, (f"{kind}.{group}",))
         if self.left_out:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self.left_out.items()))
-            yield ManifestWarning, f"left out, as they have no part in scheduling here: {kinds}"
+            skipped = Skipped("irrelevant-kind", self.left_out.total(), tuple(sorted(self.left_out)))
+            yield ManifestWarning, f"left out, as they have no part in scheduling here: {kinds}", skipped
         if self._unknown:
             names = ", ".join(sorted(self._unknown))
-            yield UnknownFieldWarning, f"passed over, as ksched has no such fields: {names}"
+            yield UnknownFieldWarning, f"passed over, as ksched has no such fields: {names}", None
         if self._unreadable:
-            first, count = self._unreadable[0], len(self._unreadable)
-            more = f"; and {count - 1} more" if count > 1 else ""
-            yield ManifestWarning, f"{UNREADABLE}{first.where}: {first.message}{more}"
+            causes = tuple(f"{error.where}: {error.message}" for error in self._unreadable)
+            more = f"; and {len(causes) - 1} more" if len(causes) > 1 else ""
+            skipped = Skipped("unreadable-object", len(causes), causes)
+            yield ManifestWarning, f"left out, as it cannot be read: {causes[0]}{more}", skipped
 
     def _is_new(self, obj: KubeObject, document: Document, path: KeyPath) -> bool:
         """Return False if the object replaced an earlier state of itself. Raise InputError for a name clash."""

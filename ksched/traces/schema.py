@@ -441,6 +441,23 @@ class SourceFile(Options):
         return cls(name=path.name, sha256=file_sha256(path), bytes=path.stat().st_size)
 
 
+class ImportWarningRecord(Options):
+    """A warning of a Kubernetes import, for programs. ``notes`` has it as a sentence."""
+
+    kind: str = Field(description="The cause, such as missing-kind, missing-nodes, rollout or dropped-pod-field.")
+    about: Literal["cluster", "pods"] = Field(default="cluster", description="Whether it concerns fields of pods.")
+    text: str = Field(description="The problem and its effect.")
+    hint: str = Field(default="", description="How to export the objects that are missing.")
+    count: int | None = Field(default=None, description="How many objects it concerns, where they are counted.")
+    names: tuple[str, ...] = Field(default=(), description="The first ten of these objects, or their kinds.")
+
+    @property
+    def note(self) -> str:
+        """The entry in ``Manifest.notes``."""
+        prefix = POD_FIELD_WARNING if self.about == "pods" else CLUSTER_WARNING
+        return f"{prefix}{self.text}; {self.hint}" if self.hint else prefix + self.text
+
+
 class Manifest(Options):
     """``manifest.json``: the provenance and interpretation of the tables."""
 
@@ -470,6 +487,9 @@ class Manifest(Options):
     )
     notes: tuple[str, ...] = Field(
         default=(), description="Formats that an import inferred, columns it ignored, and implausible values."
+    )
+    warnings: tuple[ImportWarningRecord, ...] = Field(
+        default=(), description="The warnings of a Kubernetes import among the notes; traces before 0.5.0 have none."
     )
     drops: dict[str, int] = Field(default_factory=dict, description="Rows of the source left out, by reason.")
     unknown_values: dict[str, int] = Field(

@@ -280,7 +280,9 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
         staging.mkdir()
         for name, table in tables.items():
             _write_table(table, TABLES[name], staging / f"{name}.parquet")
-        text = json.dumps(manifest.model_dump(mode="json"), indent=2, ensure_ascii=False)
+        # Earlier releases reject unknown keys, so an empty one is left out.
+        data = manifest.model_dump(mode="json", exclude=None if manifest.warnings else {"warnings"})
+        text = json.dumps(data, indent=2, ensure_ascii=False)
         (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
         _publish(staging, directory, tables)
     except OSError as error:

@@ -13,7 +13,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.documents import pieces
 from ksched.errors import InputError
-from ksched.traces import from_jobs
+from ksched.traces import from_jobs, write_trace
 from tests.clusters.dumps import Dump, container
 
 
@@ -93,13 +93,46 @@ def test_other_json_is_not_taken_for_an_empty_table(tmp_path):
         from_jobs(tmp_path / "jobs.json")
 
 
-@pytest.mark.slow
-def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
+def incomplete():
     dump = small()
     dump.stateful_set("db", ["apps-0"])
     dump.pod("lost", "gone", containers=[container(70)], activeDeadlineSeconds=5, schedulingGates=[{"name": "a"}])
     dump.add("NodePool", "spot")["apiVersion"] = "karpenter.sh/v1"
-    command = ["compare", dump.without("PersistentVolume").write(tmp_path), "-j", "1", "-o", tmp_path / "out"]
+    return dump.without("PersistentVolume")
+
+
+def test_a_stored_trace_has_each_warning_as_a_record_and_as_a_note(tmp_path):
+    write_trace(ksched.load_trace(incomplete().write(tmp_path)), tmp_path / "trace")
+    manifest = ksched.load_trace(tmp_path / "trace").manifest
+    assert {one.kind: (one.count, one.names) for one in manifest.warnings} == {
+        "unmodelled-kind": (1, ("NodePool.karpenter.sh",)),
+        "kubelet-field": (None, ()),
+        "dropped-pod-field": (None, ()),
+        "missing-nodes": (1, ("gone",)),
+        "missing-kind": (None, ("PersistentVolumes",)),
+    }
+    assert [one.note for one in manifest.warnings] == [note for note in manifest.notes if note.startswith("warning")]
+
+
+def test_a_trace_without_warnings_has_no_key_that_earlier_releases_reject(tmp_path):
+    write_trace(ksched.load_trace(small().write(tmp_path)), tmp_path / "trace")
+    assert "warnings" not in json.loads((tmp_path / "trace" / "manifest.json").read_text(encoding="utf-8"))
+
+
+@pytest.mark.slow
+def test_results_that_have_only_notes_show_them_whole(tmp_path):
+    printed("compare", incomplete().write(tmp_path), "-j", "1", "-o", tmp_path / "out")
+    path = tmp_path / "out" / "plan.json"
+    plan = json.loads(path.read_text(encoding="utf-8"))
+    plan["imports"] = {name: {key: one[key] for key in ("columns", "notes")} for name, one in plan["imports"].items()}
+    path.write_text(json.dumps(plan), encoding="utf-8")
+    screen = printed("report", tmp_path / "out", "--no-figures")
+    assert "In the imported cluster, NodePool" in screen and "activeDeadlineSeconds" in screen
+
+
+@pytest.mark.slow
+def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
+    command = ["compare", incomplete().write(tmp_path), "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")
     for once in ("PersistentVolumes are missing", "such as gone", "gates are left out", "`ksched snapshot`"):
         assert screen.count(once) == 1, once

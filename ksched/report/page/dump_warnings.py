@@ -2,37 +2,30 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
-
 from ksched.report.analysis.comparison import Comparison
 
-_DUMP_NOTE = "a snapshot of survivors"
-_IMPORTED = re.compile(r"(?P<who>.*?)[Ii]n (?P<part>the imported cluster|imported pods), (?P<text>.*)\.", re.DOTALL)
-_EXPORT = "; use `ksched snapshot`"
-_UNMODELLED = re.compile(r"\w+ of \S+ \(\d+ left out\)")
+_WITHOUT_EFFECT = ("kubelet-field", "unmodelled-kind")
+"""A packing does not depend on pod fields that only a kubelet reads, or on custom resources, whose pods are listed."""
 
 
 def is_of_dumps(comparison: Comparison) -> bool:
     """Return whether the imported traces are all cluster dumps, and there is one."""
     imports = comparison.results.plan.get("imports", {}).values()
-    return bool(imports) and all(any(note.startswith(_DUMP_NOTE) for note in one["notes"]) for one in imports)
+    return bool(imports) and all(one.get("is_dump") for one in imports)
 
 
-def shortened(warnings: Iterable[str]) -> list[str]:
-    """Keep the warnings on which a packing depends, and say only once how to export a complete dump.
+def short_texts(comparison: Comparison) -> dict[str, str]:
+    """Map the note of each import warning to a short text, or to "" if a packing does not depend on it.
 
-    It does not depend on pod fields that only a kubelet reads, or on custom resources, whose pods are in the dump.
+    Only the first text says how to export a complete dump. Traces and results of earlier releases have only notes,
+    which stay whole.
     """
-    kept, is_advised = [], False
-    for warning in warnings:
-        if (found := _IMPORTED.fullmatch(warning)) is None:
-            kept.append(warning)
-            continue
-        text, export, _ = found["text"].partition(_EXPORT)
-        if _UNMODELLED.match(text) or (found["part"] == "imported pods" and " left out: " not in text):
-            continue
-        if export and not is_advised:
-            text, is_advised = f"{text}; `ksched snapshot` exports everything", True
-        kept.append(f"{found['who'] or 'Dump: '}{text}.")
-    return kept
+    texts: dict[str, str] = {}
+    is_advised = False
+    for imported in comparison.results.plan.get("imports", {}).values():
+        for warning in imported.get("warnings", ()):
+            text = "" if warning["kind"] in _WITHOUT_EFFECT else f"in the dump, {warning['text']}"
+            if warning["hint"] and not is_advised:
+                text, is_advised = f"{text}; `ksched snapshot` exports everything", True
+            texts.setdefault(warning["note"], text)
+    return texts

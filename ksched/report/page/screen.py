@@ -56,7 +56,8 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     notes, marks = validity.import_notes(comparison), legends(comparison)
     all_warnings = len(warnings)
     if dump_warnings.is_of_dumps(comparison):
-        warnings, notes = dump_warnings.shortened(warnings), []
+        short = dump_warnings.short_texts(comparison)
+        warnings, notes = validity.warnings(comparison, with_notes=False, short=short), []
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
     header = ["", "value", "typical change [95% CI]" if is_typical else "change"]
     header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 else [""]

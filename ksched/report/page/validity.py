@@ -31,9 +31,13 @@ def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool
     return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
 
 
-def warnings(comparison: Comparison, *, with_notes: bool = True) -> list[str]:
-    """Collect the warnings about a comparison, one paragraph each, and the :func:`import_notes`."""
-    found = [*_incomplete(comparison), *_of_imports(comparison), *rule_warnings(comparison), *of_runs(comparison)]
+def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[str, str] | None = None) -> list[str]:
+    """Collect the warnings about a comparison, one paragraph each, and the :func:`import_notes`.
+
+    ``short`` has the texts that replace notes of an import where a run repeats them; an empty one omits the note.
+    """
+    found = [*_incomplete(comparison), *_of_imports(comparison), *rule_warnings(comparison)]
+    found += of_runs(comparison, short)
     if cannot_separate(comparison):
         found.append(
             "This workload cannot distinguish the policies: try a longer or busier one, or replay mode inflate, which "
@@ -91,7 +95,7 @@ def import_notes(comparison: Comparison) -> list[str]:
     return found
 
 
-def of_runs(comparison: Comparison) -> list[str]:
+def of_runs(comparison: Comparison, short: Mapping[str, str] | None = None) -> list[str]:
     """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
     concerned: dict[str, dict[tuple[str, str], None]] = {}
     examples: dict[str, str] = {}
@@ -100,7 +104,8 @@ def of_runs(comparison: Comparison) -> list[str]:
     for run in comparison.results.finished:
         keys = (frozenset(item for item in run.axes.items() if item[0] in names) for names in namings)
         cell = next(cell_of[key] for key in keys if key in cell_of)
-        for text in run.facts.get("warnings") or ():
+        texts = ((short or {}).get(_WARNING + text, text) for text in run.facts.get("warnings") or ())
+        for text in filter(None, texts):
             shown = text
             # Each replay repeats a warning with its own counts.
             if run.replicate and not run.replicate.get("continuous"):

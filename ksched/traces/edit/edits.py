@@ -91,7 +91,7 @@ class TraceEdits(Options):
         ge=1,
         description="replace the jobs by this draw from them, as `replicates: {draws: N}` does (only in files)",
     )
-    resample: Unit = Field("days", description="what a draw resamples: blocks of whole days, or users")
+    resample: Unit = Field("days", description="what a draw resamples: blocks of time, or users")
 
     def located(self, folder: Path) -> TraceEdits:
         """Return a copy with the paths of files and traces in ``folder`` made absolute."""

@@ -79,8 +79,9 @@ def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
         history.record.changes[f"no pod has a start time: {LEVEL}"] = 1
     if initial is None and (history.has_older or history.unknown_nodes()):
         history.record.warn(
+            "no-initial-state",
             "the log starts on a running cluster, so pods that never changed in it are missing and waits are too "
-            "short; convert it with --initial and a file from `ksched snapshot`"
+            "short; convert it with --initial and a file from `ksched snapshot`",
         )
     sources = provenance(__name__, *files, *filter(None, [initial]))
     return history.trace(variant, {"source": "audit log of a Kubernetes api-server", **sources})
@@ -191,8 +192,9 @@ class _Log:
         reported = max(map(seconds, filter(None, (one.get("lastHeartbeatTime") for one in conditions))), default=time)
         if time - reported > _STALE_S:
             history.record.warn(
+                "stale-initial-state",
                 f"the initial snapshot is about {(time - reported) / 3600:.1f} h older than the log, so pods that "
-                "ended in between never end; take the snapshot while the log is being written"
+                "ended in between never end; take the snapshot while the log is being written",
             )
         self._add_snapshot(history, time)
         return history

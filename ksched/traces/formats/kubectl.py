@@ -23,7 +23,7 @@ from ksched.objects import (
     read_manifests,
 )
 from ksched.objects.daemons import belongs_to_node
-from ksched.objects.manifests import UNREADABLE, no_collections
+from ksched.objects.manifests import no_collections
 from ksched.objects.wellknown import FINISHED
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
@@ -43,8 +43,11 @@ def read_dump(path: Path, record: ClusterRecord) -> list[KubeObject]:
         objects = read_manifests(path, brief=True)
     for warning in caught:
         text = str(warning.message).removeprefix(f"{path}: ")
-        if "no part in scheduling" not in text and not issubclass(warning.category, UnknownFieldWarning):
-            record.warn(text)
+        if skipped := getattr(warning.message, "skipped", None):
+            if skipped.reason != "irrelevant-kind":
+                record.warn(skipped.reason, text, count=skipped.number, names=skipped.names)
+        elif not issubclass(warning.category, UnknownFieldWarning):
+            record.warn("manifest", text)
     return objects
 
 
@@ -55,9 +58,10 @@ def _read(path: Path, variant: str) -> Trace:
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
-        for warning in record.warnings:
-            if cause := warning.partition(UNREADABLE)[2]:
-                raise InputError(f"holds no readable Pods: {cause}", where=str(path), hint=EXPORT)
+        for warning in record.warnings.values():
+            if warning.kind == "unreadable-object" and warning.count:
+                more = f"; and {warning.count - 1} more" if warning.count > 1 else ""
+                raise InputError(f"holds no readable Pods: {warning.names[0]}{more}", where=str(path), hint=EXPORT)
         raise InputError("holds no Pods", where=str(path), hint=EXPORT)
     for found in objects:
         if not isinstance(found, Pod | Node):
@@ -86,7 +90,8 @@ def _read(path: Path, variant: str) -> Trace:
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     if suspended:
-        record.warn(f"suspended Jobs ({suspended:,}) have no pods, and no room is kept for them")
+        text = f"suspended Jobs ({suspended:,}) have no pods, and no room is kept for them"
+        record.warn("suspended-jobs", text, count=suspended)
     facts = {
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),
@@ -137,13 +142,13 @@ def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: li
     ]
     revisions = Counter(name for name, _ in hashes)
     if rolling := sorted(name for name, count in revisions.items() if count > 1):
-        record.warn(
+        text = (
             f"Deployments in a rollout ({len(rolling):,}, such as {rolling[0]}) count with all their old and new pods"
         )
+        record.warn("rollout", text, count=len(rolling), names=rolling)
     if short := sorted(set(short)):
-        record.warn(
-            f"services lack pods ({len(short):,}, such as {short[0]}), and no room is kept for the missing ones"
-        )
+        text = f"services lack pods ({len(short):,}, such as {short[0]}), and no room is kept for the missing ones"
+        record.warn("missing-replicas", text, count=len(short), names=short)
 
 
 def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) -> None:
@@ -151,10 +156,13 @@ def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) ->
     namespaces = {pod.namespace or "default" for pod in pods}
     is_exported = any(node.status.node_info is not None for node in nodes)
     if is_exported and len(namespaces) == 1 and namespaces != {"kube-system"}:
-        record.warn(f"all Pods are of namespace {namespaces.pop()}, but others use the nodes too; {EXPORT}")
+        (only,) = namespaces
+        text = f"all Pods are of namespace {only}, but others use the nodes too"
+        record.warn("one-namespace", text, names=[only], hint=EXPORT)
     unknown = {pod.spec.node_name for pod in pods if pod.status.phase not in FINISHED} - {node.name for node in nodes}
     if nodes and (names := sorted(filter(None, unknown))):
-        record.warn(f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]}); {EXPORT}")
+        text = f"Nodes that pods run on are missing ({len(names):,}, such as {names[0]})"
+        record.warn("missing-nodes", text, count=len(names), names=names, hint=EXPORT)
 
 
 FORMAT = file_format(

@@ -63,7 +63,7 @@ def _read(path: Path, variant: str) -> Trace:
     if history is None or not history.record.pods:
         raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {path}")
     if gaps:
-        history.record.warn(_gap_warning(gaps))
+        history.record.warn("recording-gaps", _gap_warning(gaps), count=len(gaps))
     return history.trace(variant, {"source": "recording of a Kubernetes cluster", **provenance(__name__, path)})
 
 

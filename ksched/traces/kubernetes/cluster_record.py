@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import accumulate
@@ -38,19 +38,19 @@ from ksched.traces.kubernetes.reduction import (
     reduced_spec,
 )
 from ksched.traces.schema import (
-    CLUSTER_WARNING,
     EXTENDED,
     NODE_EVENTS,
     OBJECTS,
-    POD_FIELD_WARNING,
     TEMPLATES,
     UNKNOWN_RUN,
+    ImportWarningRecord,
     WorkloadKind,
 )
 from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
 _NODE_BOUND = ("DaemonSet", "Node")
+_MOST_NAMES = 10
 
 
 def seconds(time: str | None) -> float:
@@ -85,8 +85,8 @@ class ClusterRecord:
         self.pods: list[RecordedPod] = []
         self.objects = Inventory()
         self.changes: Counter[str] = Counter()
-        self.warnings: dict[str, None] = {}
-        """Notes for the manifest, each with its prefix."""
+        self.warnings: dict[str, ImportWarningRecord] = {}
+        """By their texts, since many pods can give the same one."""
         self._keep_selectors = keep_selectors
         self._specs: dict[str, Json] = {}
 
@@ -106,16 +106,25 @@ class ClusterRecord:
             parsed = parse({"apiVersion": "v1", "kind": "Pod", "metadata": {}, "spec": given}, lenient=True)
             assert isinstance(parsed, Pod)
             self._specs[text] = spec
-            self.warnings |= dict.fromkeys(POD_FIELD_WARNING + one for one in kubelet_warnings(parsed.spec))
-        self.warnings |= dict.fromkeys(POD_FIELD_WARNING + one for one in dropped_fields(manifest))
+            self._warn_of_fields("kubelet-field", kubelet_warnings(parsed.spec))
+        self._warn_of_fields("dropped-pod-field", dropped_fields(manifest))
         name, restarts = at(manifest, "metadata.name") or "pod", given.get("restartPolicy") == "Always"
         pod = RecordedPod(name, sys.intern(canonical(metadata)), self._specs[text], restarts, submit, node=node)
         self.pods.append(pod)
         return pod
 
-    def warn(self, text: str) -> None:
+    def warn(
+        self, kind: str, text: str, *, count: int | None = None, names: Sequence[str] = (), hint: str = ""
+    ) -> None:
         """Note something about the cluster that every run of the trace repeats."""
-        self.warnings[CLUSTER_WARNING + text] = None
+        if text not in self.warnings:
+            first = tuple(names[:_MOST_NAMES])
+            self.warnings[text] = ImportWarningRecord(kind=kind, text=text, hint=hint, count=count, names=first)
+
+    def _warn_of_fields(self, kind: str, texts: Iterable[str]) -> None:
+        for text in texts:
+            if text not in self.warnings:
+                self.warnings[text] = ImportWarningRecord(kind=kind, about="pods", text=text)
 
     def trace(
         self,
@@ -139,7 +148,8 @@ class ClusterRecord:
         if not self.pods:
             raise InputError("holds no pods to replay", where=name)
         if not (nodes or self._keep_selectors):
-            self.warn(f"there are no Nodes, so they are proposed and selectors are left out; {EXPORT}")
+            text = "there are no Nodes, so they are proposed and selectors are left out"
+            self.warn("missing-kind", text, names=["Nodes"], hint=EXPORT)
         builder = _Builder(self, nodes, drops_selectors=not (nodes or self._keep_selectors))
         return builder.trace(name, manifest, node_events, end)
 
@@ -259,7 +269,7 @@ class _Builder:
         return True
 
     def _lacks(self, kinds: str, effect: str) -> None:
-        self._record.warn(f"{kinds} are missing, so {effect}; {EXPORT}")
+        self._record.warn("missing-kind", f"{kinds} are missing, so {effect}", names=[kinds], hint=EXPORT)
 
     # -- tables -----------------------------------------------------------------------------------------------
 
@@ -290,7 +300,9 @@ class _Builder:
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
-        facts: Json = {"notes": (*trace.manifest.notes, *self._record.warnings), "changes": changes}
+        warnings = tuple(self._record.warnings.values())
+        notes = (*trace.manifest.notes, *(warning.note for warning in warnings))
+        facts: Json = {"notes": notes, "warnings": warnings, "changes": changes}
         if end is not None:
             observed = round((end - min(pod.submit for pod in self._pods)) * 1e6)
             facts["t_end_us"] = max(trace.manifest.t_end_us, observed)

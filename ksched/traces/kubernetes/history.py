@@ -145,7 +145,7 @@ class History:
         if row.start is None and (node := at(manifest, "spec.nodeName")):
             row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
         if (requests := requests_of(manifest)) and hash(repr(requests)) != pod.requests:
-            self.record.warn("pods that were resized in place keep their first requests")
+            self.record.warn("resized-pods", "pods that were resized in place keep their first requests")
         was_deleted = row.end is not None
         if phase in END_STATES or (is_deletion and not row.restarts and _has_stopped(manifest)):
             is_stopped = was_deleted or (row.restarts and phase == "Succeeded") or phase not in END_STATES
@@ -222,7 +222,8 @@ class History:
                 nodes.append((states[0], life if node.is_there else life | {"leave": node.steps[-1]}))
                 events += self._node_events(own, node, states)
         if nodes and (names := self.unknown_nodes()):
-            self.record.warn(f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})")
+            text = f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})"
+            self.record.warn("missing-nodes", text, count=len(names), names=names)
         self.record.pods = [pod.row for pod in sorted(self._all, key=self._order)]
         events.sort(key=lambda event: event["time"])
         facts = {**manifest, "drops": dict(self.drops)}
