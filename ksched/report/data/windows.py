@@ -60,7 +60,7 @@ def method_warnings(results: Results) -> list[str]:
     if not any(run.replicate.get("kind") == "window" and not run.is_window_of_replay for run in results.finished):
         return []
     if _asks_for_separate(results.experiment):
-        return [f"{SEPARATE_WINDOWS} Run the experiment again without `separate` for a verdict on it."]
+        return [f"{SEPARATE_WINDOWS} Run the experiment again without `separate` to measure that trace."]
     return [f"{SEPARATE_WINDOWS} These results are of an earlier release; run the experiment again."]
 
 
