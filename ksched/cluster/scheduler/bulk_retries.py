@@ -32,8 +32,7 @@ MIN_BACKLOG = 4
 _BATCH = 4096
 """Pods examined at once. Each new signature costs a pass over them."""
 _UNRECORDED = -1
-SAME_CAUSE = -2
-"""In place of a failure's number: the same plugins rejected the pod as in its last attempt."""
+_NO_ROWS: Int64Array = np.zeros(0, dtype=np.int64)
 
 
 class FailureSink(Protocol):
@@ -56,7 +55,7 @@ class FailureSink(Protocol):
         """Record consecutive failed attempts of distinct pods."""
 
     def record_repeats(self, pods: Int64Array, attempts: Int64Array) -> None:
-        """Record such attempts that all had the SAME_CAUSE. Only a sink without ``needs_rejections`` gets those."""
+        """Record such attempts that the same plugins rejected as the last ones, unless it ``needs_rejections``."""
 
 
 class _Failure(NamedTuple):
@@ -87,13 +86,6 @@ class _KnownFailures(RowStore):
         self.by_signature[signature] = self.first + row
         self.kind[row], self.record[row], self.message[row], plugins = failure
         self.plugins |= plugins
-
-    def add_repeats(self, kinds: Int64Array, plugins: frozenset[str]) -> Int64Array:
-        """Add failures that leave pods of these kinds as they are, and return their numbers."""
-        row = self.extend(len(kinds))
-        self.kind[row : self.rows], self.record[row : self.rows] = kinds, SAME_CAUSE
-        self.plugins |= plugins
-        return np.arange(self.first + row, self.first + self.rows)
 
     def expire(self, state: Hashable) -> None:
         """Forget all failures unless the cluster is still in the same ``state``."""
@@ -219,23 +211,13 @@ class BulkRetries:
                     return
             slots = (cohorts[0].slots if len(cohorts) == 1 else np.concatenate([c.slots for c in cohorts]))[:_BATCH]
             kinds, plugins = members.kind[slots], frozenset[str]().union(*[cohort.plugins for cohort in cohorts])
-            persists, count = None, 0
+            persists = None
             if shortages is not None and plugins:
                 persists = shortages.persisting(kinds, members.kinds.rows, min([c.failed_at for c in cohorts]))
-            if persists is not None and shortages is not None:
-                count = int(persists.argmin())
-                count = len(slots) if persists[count] else count
-                if count < len(slots) and not shortages.is_decisive(kinds.item(count)):
-                    count = -1
-            if persists is None or count < 0:
-                count = self._fail_known(cohorts, slots, kinds, plugins, persists)
-            elif count:
-                self._requeue(cohorts, slots[:count], plugins)
-                self._sink.record_repeats(members.record[slots[:count]], members.attempts[slots[:count]])
-            if count < len(slots):
+            if self._fail(cohorts, slots, kinds, plugins, persists) < len(slots):
                 return
 
-    def _fail_known(
+    def _fail(
         self,
         cohorts: list[Cohort],
         slots: Int64Array,
@@ -243,28 +225,31 @@ class BulkRetries:
         plugins: frozenset[str],
         persists: BoolArray | None,
     ) -> int:
-        """Fail and count the leading pods that a probe of their signature rules out, or whose shortage ``persists``."""
-        members, known = self._members, self._known
-        self._expire()
-        if persists is not None:
-            members.kinds.failure[kinds[persists]] = known.add_repeats(kinds[persists], plugins)
-        rows = self._leading_failures(slots, kinds, probes=bool(plugins), trusts_requests=persists is not None)
+        """Fail and count the leading pods whose shortage ``persists``, or that a probe of their signature rules out."""
+        members, known, now = self._members, self._known, self._kernel.now
+        others = np.arange(len(slots)) if persists is None else (~persists).nonzero()[0]
+        rows = self._leading_failures(slots, kinds, others, probes=bool(plugins), trusts_requests=persists is not None)
         if self._scheduler.cluster.stores_conditions:
             unreported = (members.reported[slots[: len(rows)]] != known.message[rows]).nonzero()[0]
             rows = rows[: unreported[0]] if len(unreported) else rows
+        if not (count := others.item(len(rows)) if len(rows) < len(others) else len(slots)):
+            return 0
+        failed = repeated = slots[:count]
         if len(rows):
-            slots, failures = slots[: len(rows)], known.record[rows]
-            members.kind[slots] = known.kind[rows]
-            self._requeue(cohorts, slots, known.plugins if plugins else plugins)
+            members.kind[probed := slots[others[: len(rows)]]] = known.kind[rows]
+            if plugins:
+                plugins = known.plugins if persists is None else known.plugins | plugins
+        self._queue.fail_next(cohorts, failed, now, plugins)
+        contended = self._scheduler.is_contended(members.pods[slots.item(0)].pod)
+        self._scheduler.progress.record_failures(members, failed, contended=contended)
+        if len(rows):
+            failures, repeated = known.record[rows], _NO_ROWS if persists is None else failed[persists[:count]]
             if not plugins:  # pod groups
-                slots, failures = slots[failures != _UNRECORDED], failures[failures != _UNRECORDED]
-            self._sink.record_many(self._kernel.now, members.record[slots], members.attempts[slots], failures)
-        return len(rows)
-
-    def _requeue(self, cohorts: list[Cohort], slots: Int64Array, plugins: frozenset[str]) -> None:
-        self._queue.fail_next(cohorts, slots, self._kernel.now, plugins)
-        contended = self._scheduler.is_contended(self._members.pods[slots.item(0)].pod)
-        self._scheduler.progress.record_failures(self._members, slots, contended=contended)
+                probed, failures = probed[failures != _UNRECORDED], failures[failures != _UNRECORDED]
+            self._sink.record_many(now, members.record[probed], members.attempts[probed], failures)
+        if len(repeated):
+            self._sink.record_repeats(members.record[repeated], members.attempts[repeated])
+        return count
 
     def _expire(self) -> None:
         scheduler = self._scheduler
@@ -273,10 +258,14 @@ class BulkRetries:
         self._known.expire((scheduler.progress.version, table.namespaces.version, *[log.position for log in logs]))
 
     def _leading_failures(
-        self, slots: Int64Array, kinds: Int64Array, *, probes: bool, trusts_requests: bool
+        self, slots: Int64Array, kinds: Int64Array, among: Int64Array, *, probes: bool, trusts_requests: bool
     ) -> Int64Array:
-        """Return the rows in ``_known`` of the pods before the first that is not known to fail."""
-        members, known, end = self._members, self._known, 0
+        """Return the rows in ``_known`` of the pods at some positions, up to the first that is not known to fail."""
+        members, known, shortages, end = self._members, self._known, self._shortages if trusts_requests else None, 0
+        if not len(among) or (shortages is not None and shortages.is_decisive(kinds.item(among.item(0)))):
+            return _NO_ROWS
+        self._expire()
+        kinds = kinds[among]
         while True:
             is_unknown = members.kinds.failure[kinds[end:]] < known.first
             offset = int(is_unknown.argmax())
@@ -285,11 +274,11 @@ class BulkRetries:
                 break
             end += offset
             kind = kinds.item(end)
-            if trusts_requests and self._shortages is not None and self._shortages.is_decisive(kind):
+            if shortages is not None and shortages.is_decisive(kind):
                 break
             signature = members.kinds.signatures[kind]
             if signature is not None and probes and signature not in known.by_signature:
-                self._probe(members.pods[slots.item(end)].pod, signature)
+                self._probe(members.pods[slots.item(among.item(end))].pod, signature)
             number = known.by_signature.get(signature)
             if number is None:
                 break

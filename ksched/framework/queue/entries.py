@@ -137,6 +137,8 @@ class Kinds(RowStore):
 
     example: Int64Array
     """Scratch space for :meth:`Members.one_of_each_kind`."""
+    helped: Int64Array
+    """Scratch space for whether an event may help."""
     failure: Int64Array
     """The scheduler's number for the failure that pods of this kind last had; 0 for none."""
     plugin_set: Int64Array

@@ -334,12 +334,13 @@ class SchedulingQueue:
             moving = cohort
             self._parked.remove(cohort)
         else:
-            sets = kinds.plugin_set[members.kind[cohort.slots]]
-            helped = np.array([answer is True for answer in answers])[sets]
-            if None in answers:
-                asked = members.one_of_each_kind(cohort.slots[np.array([answer is None for answer in answers])[sets]])
-                chosen = [kind for kind, pod in asked if interest.helps(pod, kinds.plugins[kind], old, new)]
-                helped |= np.isin(members.kind[cohort.slots], chosen)
+            own = members.kind[cohort.slots]
+            known = np.array([-1 if answer is None else answer for answer in answers])[kinds.plugin_set[own]]
+            if len(asked := (known < 0).nonzero()[0]):
+                for kind, pod in members.one_of_each_kind(cohort.slots[asked]):
+                    kinds.helped[kind] = interest.helps(pod, kinds.plugins[kind], old, new)
+                known[asked] = kinds.helped[own[asked]]
+            helped = known > 0
             if check is not None:
                 helped[helped] = [check(members.pods[slot].pod, new) for slot in cohort.slots[helped].tolist()]
             moving = cohort.select(helped)

@@ -13,7 +13,6 @@ from itertools import count
 import numpy as np
 import pyarrow as pa
 
-from ksched.cluster.scheduler.bulk_retries import SAME_CAUSE
 from ksched.common.row_store import RowStore
 from ksched.framework import Decision
 from ksched.runs.recording.decision_log import DecisionLog, FailedAttempts, main_reason
@@ -274,7 +273,7 @@ class CauseLog:
         self._decisions.attempts += len(pods)
         self._pod_log.retried(pods, attempts)
         causes = self._failures.cause[failures]
-        new = ((self._latest.cause[pods] != causes) & (pods != _NONE) & (failures != SAME_CAUSE)).nonzero()[0]
+        new = ((self._latest.cause[pods] != causes) & (pods != _NONE)).nonzero()[0]
         if len(new):
             self._latest.cause[pods[new]] = causes[new]
             self._requests.sent(time_ns, len(new))
