@@ -223,8 +223,9 @@ def _grid_engine(view: _SystemTable) -> None:
     view.derive("memory", ["category"], memory * view.values("slots"), "b")
     gpus = requested("gpus?|ngpus", _number)
     if "gpu" not in table.columns:
-        text = "GPUs are read per job, but a site may count them per slot; if so, add their totals as a column"
-        view.warn("category", (gpus > 0) & (view.values("slots") > 1), f"{text} and give --column gpu=NAME")
+        text = "GPUs are read per job, but a site may count them per slot or per host (YES or HOST in qconf -sc)"
+        advice = "if so, add their totals as a column and give --column gpu=NAME"
+        view.warn("category", (gpus > 0) & (view.values("slots") > 1), f"{text}; {advice}")
     view.derive("gpu", ["category"], gpus, "gpus")
     view.derive("time_limit", ["category"], requested("h_rt", seconds), "s")
     failed, code = view.values("failed", lambda cell: _number(cell.split()[0])), view.values("exit_status")
@@ -279,7 +280,10 @@ def _shared_gpus(view: _SystemTable) -> None:
 
 
 def _alibaba_batch(view: _SystemTable) -> None:
-    """Warn that the tasks of 2017 have no start."""
+    """Report that the tasks of 2017 have no documented unit of CPU, and no start."""
+    if view.keys("create_timestamp") and "cpu" not in view.table.units and "cpu" not in view.table.columns:
+        text = "100 is assumed to be one core, as in 2018: the trace of 2017 documents no unit (see --unit cpu=cores)"
+        view.table.rows.note(view.keys("plan_cpu")[0], text)
     if view.keys("create_timestamp") and not view.keys("start_time") and not {"run", "start"} & {*view.table.columns}:
         ends = view.values("modify_timestamp") > 0
         view.warn("modify_timestamp", ends, "is a task's last change of state, so run times include the wait")

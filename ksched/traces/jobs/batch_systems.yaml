@@ -9,7 +9,9 @@
 #   requests    a function of batch_systems.py that computes requests from other columns
 #   misleading  columns whose names suggest another meaning; they are read only on request
 
-# accounting(5), complex(5), queue_conf(5) and sge_types(1) of Grid Engine, and qacct -j
+# accounting(5), complex(5), queue_conf(5) and sge_types(1) of Grid Engine, and qacct -j. A consumable counts per
+# slot (YES), per job (JOB) or per host (HOST), and the log does not say which. Univa installs m_mem_free as YES. Each site
+# defines its own resource for GPUs.
 Grid Engine:
   signs: [[slots, ru_wallclock], [slots, qname], [slots, granted_pe]]
   note: slots are a job's cores; cpu and mem are usage, and are not read
@@ -27,7 +29,8 @@ Grid Engine:
   requests: grid_engine
   misleading: [cpu, mem, priority, hostname, account, department, wallclock, task_number, taskid]
 
-# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both
+# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both. A site
+# defines ngpus; set_chunk_sum in svr_jobfunc.c of OpenPBS sums every consumable over the chunks into Resource_List.
 PBS or Torque:
   signs:
     - [qtime, etime]
@@ -113,8 +116,9 @@ Alibaba's GPU trace of 2023:
   requests: shared_gpus
   misleading: []
 
-# schema.txt of cluster-trace-v2018 and trace_201708.md there. The latter gives no unit for plan_cpu, which reaches 100
-# on machines of 64 cores.
+# schema.txt of cluster-trace-v2018 and trace_201708.md there. The latter gives no unit for plan_cpu of tasks. It
+# reaches 100 on machines of 64 cores, for instances that use about one core, but Alibaba also explains 0.5 as half a core.
+# In container_event, which is no table of tasks, it counts cores.
 Alibaba's batch traces:
   signs: [[plan_cpu, plan_mem, instance_num], [plan_cpu, plan_mem, task_type], [plan_cpu, plan_mem, create_timestamp]]
   note: requests are per instance, and 100 is one core; plan_mem is a share of an unknown machine, and is not read

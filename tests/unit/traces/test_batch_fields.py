@@ -382,6 +382,12 @@ LSF_JOB = {"numProcessors": 4, "numExHosts": 1, "maxNumProcessors": 5}
 ALIBABA_TASK = {"plan_cpu": 1, "plan_mem": 1, "create_timestamp": 0, "modify_timestamp": 1}
 
 
+def test_the_undocumented_cpu_unit_of_2017_is_reported_as_an_assumption():
+    assert noted(translated(translate_system, ALIBABA_TASK | {"job_id": [1]}).rows, "assumed", "--unit cpu=cores")
+    assert not noted(translated(translate_system, ALIBABA_TASK | {"job_id": [1]}, {}, {"cpu": "cores"}).rows, "assumed")
+    assert not noted(translated(translate_system, {"plan_cpu": [1], "plan_mem": 1, "task_type": 1}).rows, "assumed")
+
+
 @pytest.mark.parametrize(
     ("job", "meaning", "fact", "certain"),
     [
