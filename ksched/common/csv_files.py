@@ -47,6 +47,8 @@ LINE_END = b"\n"
 END = "\x03"
 """A sentinel last line: a row that contains it has an unclosed quote."""
 
+_NOT_A_TABLE = "if this is a log or a report rather than a table, convert it to CSV with a header"
+
 
 class Repair(NamedTuple):
     """Functions that mend a ``|``-separated table whose writer escapes nothing. Both get the column keys first."""
@@ -137,7 +139,10 @@ def read_lines(
         raise InputError("has no rows", where=str(path))
     names = {key: name.strip().strip("\ufeff") for key, name in zip(keys, header, strict=True)}
     repair = repair if separator == "|" else None
-    rows = _rows(_reader(repair.lines(keys, text) if repair else text, separator), reader.line_num, keys, path, repair)
+    body = _reader(repair.lines(keys, text) if repair else text, separator)
+    is_doubtful = bool(usual) and not required and not known_columns(keys, usual)
+    hint = f"line {reader.line_num} was read as the header, but has no known column: {_NOT_A_TABLE}"
+    rows = _rows(body, reader.line_num, keys, path, repair, hint if is_doubtful else None)
     chunks: list[list[pa.Array]] = []
     starts, blank = array("i"), 0
     while batch := list(islice(rows, BATCH)):
@@ -153,7 +158,7 @@ def read_lines(
 
 
 def _rows(
-    reader: Any, above: int, keys: Sequence[str], path: Path, repair: Repair | None
+    reader: Any, above: int, keys: Sequence[str], path: Path, repair: Repair | None, hint: str | None
 ) -> Iterator[tuple[int, Sequence[str]]]:
     """Yield the line on which each row begins, and its cells; none for a blank row. ``above`` lines precede them."""
     line, width = above + 1, len(keys)
@@ -172,7 +177,7 @@ def _rows(
             elif len(row) > width and not "".join(row[width:]).strip():
                 yield line, row[:width]
             else:
-                raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}")
+                raise InputError(f"{len(row)} cells, the header has {width} columns", where=f"{path}:{line}", hint=hint)
             line = above + reader.line_num + 1
     except csv.Error:
         pass  # the cell is larger than csv allows, because it goes on to the end of the file

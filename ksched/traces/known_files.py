@@ -42,6 +42,11 @@ _KINDS = (
     _Kind(QACCT, r"^qname\s.*\n(.*\n){0,20}jobnumber\s+\d", _IMPORT, ("jobs",)),
     _Kind(CONDOR_LONG, r"^(ClusterId|QDate|CompletionDate) = \d", _IMPORT, ("jobs",)),
     _Kind(CONDOR_JSON, r'\A[\s\[]*\{(?s:.*)"(ClusterId|QDate|CompletionDate)"\s*:', _IMPORT, ("jobs",)),
+    _Kind(
+        "an HTCondor job event log",
+        r"\A\s*0\d\d \(\d+\.\d+\.\d+\) \d",
+        "export the jobs with condor_history -long, and import that",
+    ),
     _Kind("the output of PBS qstat", r"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)", _TO_CSV),
     _Kind("an LSF log (lsb.acct or lsb.events)", r'^"(JOB_[A-Z_2]+|MBD_START)" +"\d', _TO_CSV),
     _Kind("the output of LSF bjobs or bacct", r"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,", _TO_CSV),

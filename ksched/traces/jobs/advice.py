@@ -13,29 +13,44 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import WARNING
 
+_PARTS = "(instance|replica|worker|pod|node|host)"
+_TIMES = ("submit", "start", "end")
 _WORDS = {
     "cpu": r"cpu|core|proc(essor)?s|slots",
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "gpu": r"(?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
+    "pods": rf"(num|number|count|(?<![a-z])n)_?(of_)?{_PARTS}s|{_PARTS}s?_?(count|num|alloc|req)",
+    "submit": r"submi|creat|arriv|queued|enqueue",
+    "start": r"start|beg[aiu]n|launch|dispatch",
+    "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)",
 }
 """What the name of a column with this meaning contains."""
 _USAGE = (
     r"usage|used|util|(?<![a-z])(avg|ave|mean|max|peak|rss|pct)|average|percent|ratio|eff|load|cycles|wasted|consum|"
     r"cput|time|hours?|hrs|sec(ond)?s?(?![a-z])|minutes|days|cost|price|power|energy|temp"
 )
-_NOT_AN_AMOUNT = r"type|model|spec|name|(?<![a-z])ids?(?![a-z])|index|freq|speed|bandwidth|arch|score|flag|^(is|has)_"
+_NOT_AN_AMOUNT = (
+    r"type|model|spec|name|(?<![a-z])ids?(?![a-z])|index|freq|speed|bandwidth|arch|score|flag|^(is|has)_|"
+    r"normali[sz]|(?<![a-z])(norm|scaled|log\d*)(?![a-z])"
+)
+_NOT_A_TIME = (
+    rf"{_NOT_AN_AMOUNT}|estim|predict|expect|plan|req|deadline|limit|earliest|latest|pend|restart|inter|rate|delay|wait|"
+    r"count|num|code|status|hour|day|week|month|year|(?<![a-z])(by|to|since)(?![a-z])"
+)
 _EXCLUDED = {
     "cpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|gpu",
     "memory": f"{_USAGE}|{_NOT_AN_AMOUNT}|gpu",
     "gpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
     "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
+    "pods": f"{_USAGE}|{_NOT_AN_AMOUNT}|per|min|fail|free|idle|avail|cluster|cpu|core|gpu|mem",
+    **dict.fromkeys(_TIMES, _NOT_A_TIME),
 }
 _REQUESTED = r"req|plan|ask|need|demand"
 _ALLOCATED = r"alloc|provision|assign|num|count|(?<![a-z])n[a-z]?pus"
@@ -45,20 +60,64 @@ _MOST_PER_JOB = {"cpu": 4096, "gpu": 512}
 _MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 
 
-def suggestions(subject: str, rows: Rows, lacking: Iterable[str], ignored: Collection[str]) -> Iterator[str]:
-    """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some."""
+def suggestions(
+    subject: str, rows: Rows, lacking: Iterable[str], ignored: Collection[str], first_time: Taken | None = None
+) -> Iterator[str]:
+    """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some.
+
+    A start or an end is offered only if it follows ``first_time``.
+    """
     for name in (name for name in lacking if name in _WORDS):
-        named = [key for key in ignored if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
-        named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
+        if offer := _offer(f"{'nodes.' * (subject == 'nodes')}{name}", rows, ignored, first_time):
+            yield f"{WARNING}{subject}: no column is read as {name}; {offer}"
+
+
+def missing_submission(rows: Rows, ignored: Collection[str]) -> InputError:
+    """Build the error for a table that has neither a submission time nor a start."""
+    found = ", ".join(rows.names.values())
+    hint = _offer("submit", rows, ignored) or _offer("start", rows, ignored)
+    hint = hint or f"add a header, or give --column submit=COLUMN; found: {found}"
+    return InputError("no column is read as the submission time", where=rows.where, hint=hint)
+
+
+def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken | None = None) -> str | None:
+    """Name the options that read the best candidate for a meaning; None if no column suits it."""
+    name = option.removeprefix("nodes.")
+    named = [key for key in ignored if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
+    named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
+    if name in _TIMES:
+        units = {rows.names[key]: "" for key in named if _is_time(rows, name, key, first_time)}
+    elif name == "pods":
+        units = {rows.names[key]: "" for key in named if _is_count(rows, key)}
+    else:
         units = {rows.names[key]: unit for key in named if (unit := _suitable_unit(rows, name, key)) is not None}
-        if units:
-            (best, unit), *others = units.items()
-            option = f"{'nodes.' * (subject == 'nodes')}{name}"
-            quoted = f'"{option}={best}"' if re.search(r"[^\w.]", best) else f"{option}={best}"
-            text = f"no column is read as {name}; if {best} is, give --column {quoted}"
-            text += f" --unit {option}={unit}" if unit else ""
-            more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
-            yield f"{WARNING}{subject}: {text}" + (f" (also possible: {more})" if more else "")
+    if not units:
+        return None
+    (best, unit), *others = units.items()
+    quoted = f'"{option}={best}"' if re.search(r"[^\w.]", best) else f"{option}={best}"
+    text = f"if {best} is, give --column {quoted}" + (f" --unit {option}={unit}" if unit else "")
+    more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
+    return text + (f" (also possible: {more})" if more else "")
+
+
+def _is_count(rows: Rows, key: str) -> bool:
+    """Tell whether a column has positive whole numbers, and not only ones."""
+    cells = rows.text(key).drop_null()
+    return bool(matches(cells, r"^[1-9]\d{0,5}(\.0+)?$").all() and not matches(cells, r"^1(\.0+)?$").all())
+
+
+def _is_time(rows: Rows, name: str, key: str, first_time: Taken | None) -> bool:
+    """Tell whether a column has times rather than flags or durations, which would precede ``first_time``."""
+    rows, clock = replace(rows, notes={}), Clock()
+    try:
+        times, present = clock.read(rows, Taken(_MEANINGS[name], rows.names[key]))
+        are_dates = clock.dates
+        first = times if first_time is None else clock.read(rows, replace(first_time, unit=None))[0]
+    except InputError:  # the import asks for the format of such dates
+        return bool(matches(rows.text(key), r"\d[-/.]\d+[-/.]\d").mean() > 0.5)
+    present = present & (times != 0)
+    is_varied = are_dates or (times[present] > US_PER_S).any()
+    return bool(present.any() and is_varied and (times >= first)[present].mean() > 0.9)
 
 
 def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:

@@ -20,12 +20,15 @@ import pyarrow.compute as pc
 import yaml
 
 from ksched.common.csv_files import column_key
-from ksched.traces.jobs.slurm import InputTable
+from ksched.errors import InputError
+from ksched.traces.jobs.slurm import InputTable, gpu_count
 from ksched.traces.jobs.usual_columns import UNITS
 from ksched.traces.rows import Array, matches, translated
 
 _SIZE = re.compile(r"(\d+(?:\.\d*)?)\s*([kmgt]?)(w?)", re.IGNORECASE)
 _NUMBER = r"\d+(?:\.\d*)?"
+
+_TRES_HINT = "sacctmgr show tres lists the IDs, and tres_ID+ID adds several"
 
 
 @cache
@@ -273,6 +276,53 @@ def _lsf(view: _SystemTable) -> None:
         view.derive("cpu", ["numAllocSlots", "numProcessors"], np.fmax(slots, least), "cores")
 
 
+def _slurm_database(view: _SystemTable) -> None:
+    """Read resources by their IDs, as in ``1=8,2=4096,4=1,1001=2``. Only the first few IDs have a fixed meaning."""
+    table, lists = view.table, ["tres_alloc", "tres_req"]
+
+    def tres(number: int | str) -> Array:
+        pattern = re.compile(rf"(?:^|,){number}=(\d+)")
+        return _first(*(view.values(name, lambda cell: float(sum(map(int, pattern.findall(cell))))) for name in lists))
+
+    nodes = np.nan_to_num(_first(tres(4), view.values("nodes_alloc")), nan=1)
+    cpus = _first(tres(1), view.values("cpus_alloc"), view.values("cpus_req"))
+    per_cpu, per_node = view.values("mem_req", _flagged_per_cpu), view.values("mem_req")
+    memory = _first(tres(2), per_cpu * cpus, np.where(per_node < 2**31, per_node, np.nan) * nodes)
+    if "memory" not in table.columns:
+        text = "was rounded when it was saved, so some jobs request no memory; export it as an integer"
+        view.warn("mem_req", np.isnan(memory) & np.isnan(per_cpu) & (per_node >= 2**31), text)
+    view.derive("pods", [*lists, "nodes_alloc"], nodes)
+    amounts = [
+        ("cpu", [*lists, "cpus_alloc", "cpus_req"], cpus, "cores"),
+        ("memory", [*lists, "mem_req"], memory, "mib"),
+    ]
+    if chosen := re.fullmatch(r"tres_(\d+(?:\+\d+)*)", table.columns.get("gpu", "")):
+        del table.columns["gpu"]
+        gpus = np.nansum([tres(number) for number in chosen[1].split("+")], axis=0)
+        if not gpus.any():
+            raise InputError(f"no job has the resource {chosen[1]}", where=table.rows.where, hint=_TRES_HINT)
+        amounts.append(("gpu", lists, gpus, "gpus"))
+    elif "gpu" not in table.columns:
+        per_job, on_node = (view.values(name, gpu_count) for name in ("gres_alloc", "gres_req"))
+        amounts.append(("gpu", ["gres_alloc", "gres_req"], gpus := _first(per_job, on_node * nodes), "gpus"))
+        for key in view.keys(*lists)[:1] if np.isnan(gpus).all() else ():
+            cells = table.rows.text(key).drop_null().unique().to_pylist()
+            if own := sorted({number for cell in cells for number in re.findall(r"(?:^|,)(\d{4})=", cell)}):
+                text = f"warning: no GPUs are read, as each site numbers its own resources (here {', '.join(own)})"
+                table.rows.note(key, f"{text}; if {own[0]} counts GPUs, give --column gpu=tres_{own[0]}; {_TRES_HINT}")
+    for meaning, sources, values, unit in amounts:
+        if meaning not in table.columns and (values > 0).any():
+            view.derive(meaning, sources, values, unit)
+            table.totals.add(meaning)
+
+
+def _flagged_per_cpu(cell: str) -> float:
+    """Read Slurm's memory request if its highest bit, of 64 or formerly 32, marks it as per CPU."""
+    if not cell.isdecimal() or int(cell) < 2**31:
+        return math.nan
+    return int(cell) - (2**63 if int(cell) >= 2**63 else 2**31)
+
+
 def _shared_gpus(view: _SystemTable) -> None:
     """Read a share for the pods that request one GPU."""
     gpus, share = view.checked("num_gpu"), view.checked("gpu_milli") / 1000
@@ -294,6 +344,7 @@ _REQUESTS: dict[str, Callable[[_SystemTable], None]] = {
     "grid_engine": _grid_engine,
     "htcondor": _htcondor,
     "lsf": _lsf,
+    "slurm_database": _slurm_database,
     "shared_gpus": _shared_gpus,
     "alibaba_batch": _alibaba_batch,
 }

@@ -100,6 +100,22 @@ LSF:
   requests: lsf
   misleading: [beginTime, termTime, mem, userId, idx]
 
+# job_states and MEM_PER_CPU in slurm.h, and tres_types_t in slurmdb_defs.h
+Slurm's accounting database:
+  signs: [[id_job, tres_alloc], [id_job, tres_req], [id_job, cpus_req, nodes_alloc]]
+  note: requests are totals over a job's nodes
+  job: [[id_job]]
+  started: [time_start]
+  columns:
+    time_limit: [timelimit]
+    app: [job_name]
+  units: {time_limit: min}
+  states:
+    state: {0: pending, 1: running, 2: running, 3: finished, 4: killed, 5: failed, 6: timeout, 7: node_fail, 8: evicted,
+            9: node_fail, 10: timeout, 11: failed}
+  requests: slurm_database
+  misleading: [priority, deleted, cpus_req, mem_req]
+
 # README.md of cluster-trace-gpu-v2020 in alibaba/clusterdata
 Alibaba's GPU trace of 2020:
   signs: [[plan_cpu, plan_gpu]]

@@ -12,7 +12,7 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.advice import doubts, suggestions
+from ksched.traces.jobs.advice import doubts, missing_submission, suggestions
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
@@ -102,6 +102,8 @@ def from_jobs(
         rows = rows.without_totals(taken["job"].column, ())
     if not len(rows):
         raise InputError("has no jobs", where=rows.where)
+    if taken.keys().isdisjoint(("submit", "start")):
+        raise missing_submission(rows, _ignored(table, taken))
     clock = Clock(time_format, timezone, strict=infer)
     listed, node_taken = (
         (None, {}) if nodes is None else read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
@@ -183,9 +185,7 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
     for note, columns in rows.notes.items():
         text = f"{', '.join([subject, *columns])}: {note.removeprefix(WARNING)}"
         yield WARNING + text if note.startswith(WARNING) else text
-    used = table.consumed | set(map(column_key, [*(one.column for one in taken.values()), *resource_columns(rows)]))
-    ignored = [key for key in rows.names if key and key not in used]
-    if ignored:
+    if ignored := _ignored(table, taken):
         yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
     if table.consumed:  # a known system, whose columns are all understood
         return
@@ -193,8 +193,18 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
         if rivals := rival_columns(rows, taken[name].meaning, ignored):
             option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
             yield f"{WARNING}{subject}: {name} is read from {taken[name].column}; for the other, {option}={rivals[0]}"
-    wanted = [*_REQUESTS, *(["run"] if subject == "jobs" and "end" not in taken else [])]
-    yield from suggestions(subject, rows, (name for name in wanted if name not in {*taken, *table.columns}), ignored)
+    wanted = list(_REQUESTS)
+    if subject == "jobs":
+        wanted += ["pods", *(["run"] if "end" not in taken else []), *(["start", "end"] if "run" not in taken else [])]
+    lacking = (name for name in wanted if name not in {*taken, *table.columns})
+    yield from suggestions(subject, rows, lacking, ignored, taken.get("submit") or taken.get("start"))
+
+
+def _ignored(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
+    """List the keys of the columns that were not read."""
+    read = [*(one.column for one in taken.values()), *resource_columns(table.rows)]
+    used = table.consumed | set(map(column_key, read))
+    return [key for key in table.rows.names if key and key not in used]
 
 
 def node_notes(table: InputTable, taken: Mapping[str, Taken]) -> Iterator[str]:

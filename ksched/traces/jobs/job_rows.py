@@ -202,9 +202,6 @@ class JobRows:
         submit, known = self.time("submit")
         start, started = self.time("start")
         end, ended = self.time("end")
-        if self.taken.keys().isdisjoint(("submit", "start")):
-            hint = f"add a header, or give --column submit=COLUMN; found: {', '.join(self.rows.names.values())}"
-            raise InputError("no column has the submission time", where=self.rows.where, hint=hint)
         unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
         if self.clock.strict:
             unset |= started & (start == 0) & (submit > 60 * US_PER_S)  # more than clocks disagree

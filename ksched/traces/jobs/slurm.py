@@ -258,7 +258,7 @@ def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Arr
     if key.endswith("tres"):
         return _numbers(rows, key, partial(_tres, name=tres, bare=bare))
     if key.endswith("gres"):
-        return np.asarray(_numbers(rows, key, _gpu_count) * (found["pods"] if key == "reqgres" else 1))
+        return np.asarray(_numbers(rows, key, gpu_count) * (found["pods"] if key == "reqgres" else 1))
     per_cpu, per_node = matches(text, "c$"), matches(text, "n$")
     rows.refuse(per_cpu & np.isnan(found["cpu"]), key, "is per CPU, but the CPU count is missing", SACCT_HINT)
     factor = np.select([per_cpu, per_node], [found["cpu"], found["pods"]], 1)
@@ -295,7 +295,7 @@ def _gpus(gres: str) -> Iterator[tuple[str | None, int]]:
             yield (parts[0] or None if parts else None), count
 
 
-def _gpu_count(gres: str) -> int:
+def gpu_count(gres: str) -> int:
     return sum(count for _, count in _gpus(gres))
 
 
@@ -316,7 +316,7 @@ def translate_sinfo(table: InputTable) -> None:
     if sources := [name for name in ("partition", features, "labels") if name in rows]:
         table.derive("labels", sources, pa.array([",".join(sorted(labels[host])) for host in first], pa.utf8()))
     if "gres" in rows:
-        table.derive("gpu", ["gres"], _numbers(rows, "gres", _gpu_count))
+        table.derive("gpu", ["gres"], _numbers(rows, "gres", gpu_count))
         _gpu_models(table)
     if "cpus" in rows:  # Slurm can run one job per CPU
         table.derive("max_pods", ["cpus"], np.fmax(np.ceil(rows.numbers("cpus")), DEFAULT_MAX_PODS))

@@ -6,7 +6,9 @@ import re
 
 import pytest
 
+from ksched.errors import InputError
 from ksched.traces import from_jobs
+from ksched.traces.schema import EndState
 
 T = 1_767_225_600
 GIB = 2**30
@@ -216,3 +218,63 @@ def test_a_word_of_pbs_has_eight_bytes():
 def test_a_reading_that_the_manual_leaves_open_is_stated(job, doubtful, certain, words):
     assert words in " ".join(warnings(from_jobs([job | doubtful])))
     assert words not in " ".join(warnings(from_jobs([job | certain])))
+
+
+SLURM_ROW = {"id_job": 1, "time_submit": T, "time_start": T + 5, "time_end": T + 65, "state": 3, "priority": 9}
+SLURM_ROW |= {"nodes_alloc": 2, "cpus_req": 4, "timelimit": 10, "deleted": 0}
+
+
+def test_slurms_database_has_numbered_resources_and_states():
+    jobs = [
+        SLURM_ROW | {"tres_alloc": "1=8,2=4096,4=2,1001=2", "mem_req": 9.22337e18},
+        SLURM_ROW | {"tres_alloc": "1=6,2=1024,4=1,1002=1", "mem_req": 1024, "state": 6},
+        SLURM_ROW | {"tres_alloc": "", "mem_req": 1, "state": 4, "time_start": 0},
+    ]
+    trace = from_jobs(jobs)
+    assert totals(trace) == [(2, 8, 4, 0, 60), (1, 6, 1, 0, 60)]
+    assert trace.workloads["final_state"].to_pylist() == [EndState.FINISH.value, EndState.TIMEOUT.value]
+    assert trace.workloads["requested_runtime_us"].to_pylist() == [600_000_000] * 2
+    (warning,) = warnings(trace)
+    assert "1001, 1002" in warning
+    for column, gpus in ((re.search(r"gpu=(\w+)", warning)[1], [2, 0]), ("tres_1001+1002", [2, 1])):
+        trace = from_jobs(jobs, columns={"gpu": column})
+        assert ([job[3] for job in totals(trace)], warnings(trace)) == (gpus, [])
+    with pytest.raises(InputError, match="no job has the resource 1003"):
+        from_jobs(jobs, columns={"gpu": "tres_1003"})
+
+
+@pytest.mark.parametrize(
+    ("memory", "gib"), [("1024", 2), (str(2**63 + 1024), 4), (str(2**31 + 512), 2), ("9.22337e+18", 0)]
+)
+def test_slurms_database_flags_memory_per_cpu(memory, gib):
+    trace = from_jobs([SLURM_ROW | {"mem_req": memory, "gres_req": "gpu:3"}])
+    assert totals(trace) == [(2, 4, gib, 6, 60)]
+    assert any("was rounded" in warning for warning in warnings(trace)) == (gib == 0)
+
+
+def test_advice_leads_from_unknown_names_to_the_whole_job():
+    job = {"batch_created": T, "batch_began": T + 10, "batch_end_time": T + 70, "number_of_workers": 3, "cores": 2}
+    job |= {"normalized_memory": 0.02, "created_by": 1007, "completed": 1, "completion_seconds": 70, "max_workers": 9}
+    with pytest.raises(InputError) as refused:
+        from_jobs([job])
+    assert refused.value.hint == "if batch_created is, give --column submit=batch_created"
+    columns = {"submit": "batch_created"}
+    advice = " ".join(warnings(from_jobs([job], columns=columns)))
+    assert "also possible" not in advice
+    trace = from_jobs([job], columns=columns | dict(re.findall(r"--column (\w+)=(\w+)", advice)))
+    assert (totals(trace), warnings(trace)) == ([(3, 6, 0, 0, 60)], [])
+
+
+@pytest.mark.parametrize(
+    ("text", "message", "hint"),
+    [
+        ("000 (7.000.000) 2026-01-01 10:00:00 Job submitted\n...\n", "HTCondor job event log", "condor_history"),
+        ("Report of one, two, three\nfour, five\n", "2 cells", "rather than a table"),
+        ("submit,run,cpu\n1,2\n", "2 cells", None),
+    ],
+)
+def test_a_file_that_is_no_table_is_refused_as_such(tmp_path, text, message, hint):
+    (tmp_path / "jobs").write_text(text)
+    with pytest.raises(InputError, match=message) as refused:
+        from_jobs(tmp_path / "jobs")
+    assert hint in refused.value.hint if hint else refused.value.hint is None
