@@ -140,8 +140,8 @@ def read_lines(
     names = {key: name.strip().strip("\ufeff") for key, name in zip(keys, header, strict=True)}
     repair = repair if separator == "|" else None
     body = _reader(repair.lines(keys, text) if repair else text, separator)
-    is_doubtful = bool(usual) and not required and not known_columns(keys, usual)
-    hint = f"line {reader.line_num} was read as the header, but has no known column: {_NOT_A_TABLE}"
+    is_doubtful = bool(usual) and not required and known_columns(keys, usual) < len(keys) / 2
+    hint = f"line {reader.line_num} was read as the header; {_NOT_A_TABLE}"
     rows = _rows(body, reader.line_num, keys, path, repair, hint if is_doubtful else None)
     chunks: list[list[pa.Array]] = []
     starts, blank = array("i"), 0

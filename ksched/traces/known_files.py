@@ -49,6 +49,7 @@ _KINDS = (
     ),
     _Kind("the output of PBS qstat", r"^Job Id: \d|^Job [iI][dD] +(Name +User +Time Use|Username +Queue)", _TO_CSV),
     _Kind("an LSF log (lsb.acct or lsb.events)", r'^"(JOB_[A-Z_2]+|MBD_START)" +"\d', _TO_CSV),
+    _Kind("LSF's report on a job", r"^Sender: LSF System <", _TO_CSV),
     _Kind("the output of LSF bjobs or bacct", r"^JOBID +USER +STAT +QUEUE|^Job <\d[^>]*>,", _TO_CSV),
     _Kind(
         "a log in the Standard Workload Format (SWF)",

@@ -218,6 +218,8 @@ class Rows:
         hint = "write numbers without units and thousands separators, as 12000 or 0.5"
         if _DATE.match(written):
             hint = "write times as seconds since the start of the trace"
+        elif self.is_text(name) and len(self) > 1 and not matches(self.text(name), r"^\W*\d").any():
+            hint = "no cell of this column is: if it has another meaning, rename it or choose another with --column"
         return self.fault(row, name, f"{written!r} is not a number", hint)
 
 

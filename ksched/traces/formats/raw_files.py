@@ -118,7 +118,7 @@ def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node:
     """Split each job into a row of full ``pods`` with ``per_node`` of a resource, and a row for the remainder."""
     full, rest = np.divmod(amounts.to_numpy().astype(np.int64), per_node)
     if full.sum() > MOST_PODS:
-        hint = "read a part of the log, or put more on a node where the format allows it, as swf does with LOG@64"
+        hint = "read a part of the log, or use larger nodes if the format can: for NAME.swf, give --list NAME@64"
         raise InputError(f"{int(full.sum()):,} pods are more than ksched can read ({MOST_PODS:,})", hint=hint)
     filling, leaving = np.flatnonzero(full), np.flatnonzero(rest)
     rows = np.concatenate([filling, leaving])

@@ -255,6 +255,8 @@ def _is_plausible(rows: Rows, name: str, column: str) -> bool:
         return len(rows.text(column).unique()) < len(rows)
     if column == "gres":  # rather than other generic resources alone
         return bool(matches(rows.text(column), r"\bgpu\b").any())
+    if (name, column) == ("pods", "nodes"):  # a count rather than a list of hosts
+        return not matches(rows.text(column), r"^\W*\pL").any() or bool(matches(rows.text(column), r"^\d+$").any())
     if column == "accelerator":  # a model rather than a count
         return not matches(rows.text(column).drop_null(), r"^\d\d?$").all()
     if column in ("complete", "eligible"):  # rather than yes or no

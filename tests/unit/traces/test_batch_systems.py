@@ -270,6 +270,8 @@ def test_advice_leads_from_unknown_names_to_the_whole_job():
     [
         ("000 (7.000.000) 2026-01-01 10:00:00 Job submitted\n...\n", "HTCondor job event log", "condor_history"),
         ("Report of one, two, three\nfour, five\n", "2 cells", "rather than a table"),
+        ("Notes\nthe job of this user ran on a host today\nand then it ended\n", "cells", "rather than a table"),
+        ("output\nSender: LSF System <admin@a>\nSubject: Job 1\n", "LSF's report", "convert it to CSV"),
         ("submit,run,cpu\n1,2\n", "2 cells", None),
     ],
 )
@@ -278,3 +280,11 @@ def test_a_file_that_is_no_table_is_refused_as_such(tmp_path, text, message, hin
     with pytest.raises(InputError, match=message) as refused:
         from_jobs(tmp_path / "jobs")
     assert hint in refused.value.hint if hint else refused.value.hint is None
+
+
+def test_nodes_may_list_hosts():
+    job = {"submit": 0, "run": 60, "cpus": 4}
+    assert totals(from_jobs([job | {"nodes": "n[1-2]"}, job | {"nodes": "n3"}])) == [(1, 4, 0, 0, 60)] * 2
+    with pytest.raises(InputError, match="is not a number") as refused:
+        from_jobs([job | {"workers": "n[1-2]"}, job | {"workers": "n3"}])
+    assert "--column" in refused.value.hint

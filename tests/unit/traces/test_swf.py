@@ -128,3 +128,12 @@ def test_the_log_of_kth_has_as_many_jobs_as_its_header_says() -> None:
 def test_a_log_that_knows_no_memory_misses_none(tmp_path: Path) -> None:
     trace = load_trace("swf", data=log(tmp_path, f"1 0 0 5 1 -1 -1 1 -1 -1 {REST}"))
     assert missing_requests(trace) == {}
+
+
+def test_the_advice_on_too_many_pods_names_an_option_that_works(tmp_path: Path) -> None:
+    jobs = [f"{job} 100 5 60 64000 -1 -1 64000 90 -1 {REST}" for job in range(1, 158)]
+    path = log(tmp_path, *jobs, header="; MaxProcs: 64000\n")
+    with pytest.raises(InputError, match="10,048,000 pods") as refused:
+        load_trace("swf", data=path)
+    variant = refused.value.hint.partition("--list ")[2].replace("NAME", "small")
+    assert load_trace(f"swf:{variant}", data=path).pods.num_rows == 157_000
