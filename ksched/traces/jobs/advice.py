@@ -26,7 +26,7 @@ _WORDS = {
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "gpu": r"(?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
-    "pods": rf"(num|number|count|(?<![a-z])n)_?(of_)?{_PARTS}s|{_PARTS}s?_?(count|num|alloc|req)",
+    "pods": rf"(num|number|count|(?<![a-z])n)_?(of_)?{_PARTS}s|{_PARTS}s?_?(count|num|alloc|req)|tasks$",
     "submit": r"submi|creat|arriv|queued|enqueue",
     "start": r"start|beg[aiu]n|launch|dispatch",
     "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)",
@@ -49,7 +49,7 @@ _EXCLUDED = {
     "memory": f"{_USAGE}|{_NOT_AN_AMOUNT}|gpu",
     "gpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
     "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
-    "pods": f"{_USAGE}|{_NOT_AN_AMOUNT}|per|min|fail|free|idle|avail|cluster|cpu|core|gpu|mem",
+    "pods": f"{_USAGE}|{_NOT_AN_AMOUNT}|(?<![a-z])(per|min)|per_?{_PARTS}|fail|free|idle|avail|cluster|[cg]pu|core|mem",
     **dict.fromkeys(_TIMES, _NOT_A_TIME),
 }
 _REQUESTED = r"req|plan|ask|need|demand"
@@ -165,6 +165,10 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
                 usual = f"{np.median(values[values > 0]):,.0f} {what}"
                 text = f"the median request is {usual} ({taken.column}); if it has another unit"
                 yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
+    parts = jobs.taken["pods"].column if "pods" in jobs.taken else ""
+    if "tasks" in parts.casefold() and (matches(jobs.texts("gpu"), r"\bgpu:") & (jobs.pods > 1)).any():
+        text = f"{jobs.taken['gpu'].column} counts GPUs per node, but is read for each of the {parts}"
+        yield f"{WARNING}{text}; add columns with each job's nodes and cores per node, and name them with --column"
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
     if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:

@@ -288,3 +288,17 @@ def test_nodes_may_list_hosts():
     with pytest.raises(InputError, match="is not a number") as refused:
         from_jobs([job | {"workers": "n[1-2]"}, job | {"workers": "n3"}])
     assert "--column" in refused.value.hint
+
+
+def test_cores_per_task_are_offered_with_the_number_of_tasks():
+    job = {"submit": 0, "run": 60, "job_tasks": 6, "job_tasks_per_node": 3, "job_cpus_per_task": 2}
+    columns = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(warnings(from_jobs([job])))))
+    assert totals(from_jobs([job], columns=columns)) == [(6, 12, 0, 0, 60)]
+
+
+@pytest.mark.parametrize(
+    ("count", "size", "is_doubted"), [("tasks", 4, True), ("tasks", 1, False), ("nodes", 4, False)]
+)
+def test_gpus_per_node_are_not_silently_multiplied_by_tasks(count, size, is_doubted):
+    trace = from_jobs([{"submit": 0, "run": 60, count: size, "gres": "gpu:2"}])
+    assert any("counts GPUs per node" in warning for warning in warnings(trace)) == is_doubted
