@@ -21,6 +21,7 @@ GRID_ENGINE_LOG = "a Grid Engine accounting file"
 QACCT = "the output of Grid Engine's qacct -j"
 CONDOR_LONG = "an HTCondor job history"
 CONDOR_JSON = "an HTCondor job history in JSON"
+SACCT_JSON = "the output of sacct --json"
 
 
 class _Kind(NamedTuple):
@@ -41,6 +42,12 @@ _KINDS = (
     _Kind(GRID_ENGINE_LOG, r"^[\w.-]+(:[^:\n]*){4}:\d+:[^:\n]*:-?\d+:\d{10,16}(:\d+){4}:", _IMPORT, ("jobs",)),
     _Kind(QACCT, r"^qname\s.*\n(.*\n){0,20}jobnumber\s+\d", _IMPORT, ("jobs",)),
     _Kind(CONDOR_LONG, r"^(ClusterId|QDate|CompletionDate) = \d", _IMPORT, ("jobs",)),
+    _Kind(
+        SACCT_JSON,
+        r'\A[\s\[]*\{(?s:.*)("allocation_nodes"\s*:|"command"\s*:\s*\[\s*"[^"]*\bsacct")',
+        _IMPORT,
+        ("jobs",),
+    ),
     _Kind(CONDOR_JSON, r'\A[\s\[]*\{(?s:.*)"(ClusterId|QDate|CompletionDate)"\s*:', _IMPORT, ("jobs",)),
     _Kind(
         "an HTCondor job event log",

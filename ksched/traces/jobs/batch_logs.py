@@ -1,4 +1,4 @@
-"""Read the accounting logs of PBS, Torque, Grid Engine and HTCondor as tables of text.
+"""Read the accounting logs of PBS, Torque, Grid Engine and HTCondor, and ``sacct --json``, as tables of text.
 
 Columns have the system's own field names. This module knows the syntax of records, not the meaning of their fields.
 """
@@ -25,6 +25,7 @@ from ksched.common.csv_files import BATCH, column_key
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces import known_files
+from ksched.traces.jobs.json_logs import json_jobs, sacct_fields
 from ksched.traces.rows import Rows, cell_text, matches
 from ksched.traces.schema import WARNING, SourceFile
 
@@ -47,7 +48,6 @@ _GRID_ENGINE_FIELDS = (
 _CATEGORY = _GRID_ENGINE_FIELDS.index("category")
 _QACCT_FIELD = re.compile(r"([a-z]\w*)(?:\s+(.*))?")
 _ATTRIBUTE = re.compile(r"([A-Za-z_][\w.]*) = (.*)")
-_BETWEEN_OBJECTS = re.compile(r"[\s,\[\]]*")
 
 
 @dataclass
@@ -250,19 +250,17 @@ def _class_ads(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
 
 def _json_class_ads(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
     """Parse an array of objects, or an object per line. An expression is the string ``/Expr(...)/``."""
-    number = log.count + 1
-    text, decoder, end = "\n".join(line for _, line in lines), json.JSONDecoder(), 0
-    counted = 0
-    while (gap := _BETWEEN_OBJECTS.match(text, end)) and (start := gap.end()) < len(text):
-        number, counted = number + text.count("\n", counted, start), start
-        try:
-            fields, end = decoder.raw_decode(text, start)
-        except json.JSONDecodeError as error:
-            place = log.place(number + text.count("\n", start, error.pos))
-            raise InputError(f"not valid JSON: {error.msg}", where=place, hint="export it again") from None
-        if not isinstance(fields, dict):
-            raise InputError("expected a JSON object for each job", where=log.place(number))
+    for number, fields in json_jobs(lines, log.count + 1, log.place):
         yield number, {name: _json_cell(value) for name, value in fields.items()}
+
+
+def _sacct_json(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
+    for number, job in json_jobs(lines, log.count + 1, log.place):
+        try:
+            yield number, sacct_fields(job)
+        except ValueError as error:
+            text = f"job {job.get('job_id', 'without an ID')}: {error}"
+            raise InputError(text, where=log.place(number), hint="export it again with sacct --json") from None
 
 
 def _json_cell(value: object) -> str:
@@ -276,4 +274,5 @@ _PARSERS: dict[str, _Parser] = {
     known_files.QACCT: _qacct,
     known_files.CONDOR_LONG: _class_ads,
     known_files.CONDOR_JSON: _json_class_ads,
+    known_files.SACCT_JSON: _sacct_json,
 }
