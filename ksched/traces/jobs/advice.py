@@ -165,10 +165,6 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
                 usual = f"{np.median(values[values > 0]):,.0f} {what}"
                 text = f"the median request is {usual} ({taken.column}); if it has another unit"
                 yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
-    parts = jobs.taken["pods"].column if "pods" in jobs.taken else ""
-    if "tasks" in parts.casefold() and (matches(jobs.texts("gpu"), r"\bgpu:") & (jobs.pods > 1)).any():
-        text = f"{jobs.taken['gpu'].column} counts GPUs per node, but is read for each of the {parts}"
-        yield f"{WARNING}{text}; add columns with each job's nodes and cores per node, and name them with --column"
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
     if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:

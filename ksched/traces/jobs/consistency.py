@@ -176,6 +176,14 @@ def with_limit_unit(rows: Rows, taken: Taken, run: Array, run_unit: str | None) 
     return replace(taken, unit=unit)
 
 
+def is_gres(rows: Rows, taken: Taken) -> bool:
+    """Return whether a column has requests in Slurm's form ``gpu:N``, which counts per node."""
+    key = column_key(taken.column)
+    if taken.meaning.name != "gpu" or re.search("alloc|total|used|per_?(task|job)", key):
+        return False
+    return key == "gres" or bool(matches(rows.text(key), r"\bgpu:").any())
+
+
 def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float]) -> set[str]:
     """Return the requests that are totals over the nodes or tasks of a job, and note the reading.
 
@@ -192,7 +200,7 @@ def find_totals(rows: Rows, taken: Mapping[str, Taken], count: Array, largest: M
         return set()
     votes, constant = {}, set()
     for name in filter(taken.__contains__, _LARGEST_NODE):
-        if taken[name].per or column_key(taken[name].column) == "gres":  # per node by definition
+        if taken[name].per or is_gres(rows, taken[name]):
             continue
         values = amounts(replace(rows, notes={}), taken[name])[0]
         if len(asked := values[(count > 1) & (values > 0)]):

@@ -21,6 +21,7 @@ from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, prop
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
+from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, rival_columns, usual_names
 from ksched.traces.rows import Rows
 from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manifest
@@ -96,8 +97,10 @@ def from_jobs(
     ):
         table.select("job", "task_id")
         table.select("app", "app", "name")
+    taken = assign(table.rows, JOB_COLUMNS, table.columns, table.units)
+    totals = {totals} if isinstance(totals, str) else set(totals)
+    tasks = group_tasks(table, taken, _ignored(table, taken), totals) if infer and not table.consumed else Tasks()
     rows = table.rows
-    taken = assign(rows, JOB_COLUMNS, table.columns, table.units)
     if "job" in taken and rows.lines is not None:
         rows = rows.without_totals(taken["job"].column, ())
     if not len(rows):
@@ -113,7 +116,8 @@ def from_jobs(
         taken,
         clock,
         gangs=gangs or slurm,
-        totals={*([totals] if isinstance(totals, str) else totals), *(table.totals if slurm or not totals else ())},
+        totals=totals | table.totals if slurm or not totals else totals,
+        tasks=tasks,
         chosen=table.columns,
         largest=largest_node(listed.rows, node_taken) if listed and infer else {},
         drop_faulty=drop_faulty,
@@ -203,7 +207,7 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
 def _ignored(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
     """List the keys of the columns that were not read."""
     read = [*(one.column for one in taken.values()), *resource_columns(table.rows)]
-    used = table.consumed | set(map(column_key, read))
+    used = table.consumed | table.counted | set(map(column_key, read))
     return [key for key in table.rows.names if key and key not in used]
 
 

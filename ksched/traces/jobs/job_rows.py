@@ -18,6 +18,7 @@ from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
 from ksched.traces.jobs.cells import UNIX_S, Clock, amounts, duration_readings, per_unit
 from ksched.traces.jobs.coded_columns import decoded
+from ksched.traces.jobs.task_counts import Tasks
 from ksched.traces.jobs.usual_columns import STATES, UNITS, YES, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
@@ -69,7 +70,9 @@ class JobRows:
         totals: Collection[str],
         chosen: Collection[str],
         largest: Mapping[str, float],
+        tasks: Tasks,
     ) -> None:
+        self.tasks = tasks
         self.rows, self.taken, self.clock, self.gangs, self.chosen = rows, taken, clock, gangs, chosen
         for name in totals:
             if name not in (*REQUESTS, "none"):
@@ -87,14 +90,12 @@ class JobRows:
         self.one_per_node = (self.pods > 1) & self.counts_nodes & (self._number("max_per_node", 1) == 1)
         hosts, unequal = host_rows(self)
         self.pods = np.where(unequal, 1, self.pods)
-        self.totals = totals if totals or not clock.strict else consistency.find_totals(rows, taken, self.pods, largest)
-        if (
-            clock.strict
-            and totals
-            and "none" not in totals
-            and not {"cpu", "memory", "gpu"} & taken.keys() <= {*totals}
-        ):
-            consistency.warn_of_other_totals(rows, taken, self.pods, largest, totals)
+        unsettled = {name: column for name, column in taken.items() if name not in tasks.totals}
+        if clock.strict and not totals:
+            totals = consistency.find_totals(rows, unsettled, self.pods, largest)
+        elif clock.strict and "none" not in totals and not {"cpu", "memory", "gpu"} & unsettled.keys() <= {*totals}:
+            consistency.warn_of_other_totals(rows, unsettled, self.pods, largest, totals)
+        self.totals = {*totals, *tasks.totals}
         self.total: dict[str, Array] = {}
         """The undivided amounts of the requests in ``totals``."""
         self.uneven: dict[int, dict[str, Array]] = {}
@@ -146,10 +147,14 @@ class JobRows:
         factor = per_unit(self.rows, self.taken[name], {per: self._requests(per)} if per and per in self.taken else {})
         if name == "memory" and self.clock.strict and per is None:
             cpu = np.maximum(self.cpu, _NODE_MILLICORES * self.one_per_node) * (self.pods if name in self.totals else 1)
+            if name in self.tasks.per_task:
+                cpu = self.cpu * self.pods / self.rows.numbers(self.tasks.column)
         values, self.taken[name] = amounts(self.rows, self.taken[name], cpu)
         self.refuse(values < 0, name, "is negative")
         if per is not None:
             values = values * factor * (self.pods if name in self.totals else 1)
+        if name in self.tasks.per_task:
+            values = values * self.rows.numbers(self.tasks.column)
         if name not in self.totals:
             return values
         self.total[name], shares = values, values / self.pods

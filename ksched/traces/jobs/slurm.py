@@ -59,13 +59,17 @@ _MAX_ALIGNMENTS = 10_000
 
 @dataclass
 class InputTable:
-    """Rows with their column and unit options. ``consumed`` are the columns from which others were derived."""
+    """Rows with their column and unit options. ``consumed`` are the columns from which others were derived.
+
+    ``counted`` are those that gave the tasks and nodes of a table from no known system.
+    """
 
     rows: Rows
     columns: dict[str, str]
     units: dict[str, str]
     consumed: set[str] = field(default_factory=set)
     totals: set[str] = field(default_factory=set)
+    counted: set[str] = field(default_factory=set)
 
     def derive(self, meaning: str, sources: list[str], values: Array | pa.Array) -> None:
         """Add a column computed from ``sources``, and select it for a meaning."""

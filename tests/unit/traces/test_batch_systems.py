@@ -290,15 +290,50 @@ def test_nodes_may_list_hosts():
     assert "--column" in refused.value.hint
 
 
-def test_cores_per_task_are_offered_with_the_number_of_tasks():
-    job = {"submit": 0, "run": 60, "job_tasks": 6, "job_tasks_per_node": 3, "job_cpus_per_task": 2}
-    columns = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(warnings(from_jobs([job])))))
-    assert totals(from_jobs([job], columns=columns)) == [(6, 12, 0, 0, 60)]
+def advised(jobs, **given):
+    """Import a table with the columns that the warnings of a first import name."""
+    columns = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(warnings(from_jobs(jobs, columns=given)))))
+    return from_jobs(jobs, columns=given | columns)
 
 
 @pytest.mark.parametrize(
-    ("count", "size", "is_doubted"), [("tasks", 4, True), ("tasks", 1, False), ("nodes", 4, False)]
+    "counts",
+    [
+        {"job_tasks": 6, "job_tasks_per_node": 3},
+        {"job_tasks": 6, "job_tasks_per_node": 4},
+        {"job_tasks": 6, "job_nodes": 2},
+        {"ntasks": 6, "nodes": 2},
+        {"tasks": 6, "nodes": 2},
+        {"ntasks_per_node": 3, "nodes": 2},
+    ],
 )
-def test_gpus_per_node_are_not_silently_multiplied_by_tasks(count, size, is_doubted):
-    trace = from_jobs([{"submit": 0, "run": 60, count: size, "gres": "gpu:2"}])
-    assert any("counts GPUs per node" in warning for warning in warnings(trace)) == is_doubted
+@pytest.mark.parametrize(
+    ("memory", "gib"), [({"job_mem": "12Gi"}, 24), ({"mem_per_cpu": "1Gi"}, 12), ({"mem_per_task": "3Gi"}, 18)]
+)
+def test_advice_on_tasks_keeps_requests_per_node(counts, memory, gib):
+    job = {"submit": 0, "run": 60, "job_cpus_per_task": 2, "job_gres": "gpu:2"}
+    given = {"cpu": "job_cpus_per_task"} if "mem_per_cpu" in memory else {}  # it is refused without cores
+    assert totals(advised([job | counts | memory], **given)) == [(2, 12, gib, 4, 60)]
+
+
+def test_tasks_without_nodes_share_one_node_with_a_warning():
+    trace = advised([{"submit": 0, "run": 60, "ntasks": 6, "cpus_per_task": 2, "gres": "gpu:2", "mem": "8Gi"}])
+    assert totals(trace) == [(1, 12, 8, 2, 60)]
+    assert any("add a column num_nodes" in warning for warning in warnings(trace))
+
+
+def test_tasks_stay_pods_without_a_request_per_node():
+    job = {"submit": 0, "run": 60}
+    assert totals(advised([job | {"ntasks": 6, "cpus_per_task": 2}])) == [(6, 12, 0, 0, 60)]
+    assert totals(from_jobs([job | {"tasks": 3, "cpu": 2, "mem": "1Gi", "gpu": 1}])) == [(3, 6, 3, 3, 60)]
+
+
+@pytest.mark.parametrize(("given", "cores"), [("cpu", 8), ("none", 32)])
+def test_cores_beside_gres_are_totals_or_per_task(given, cores):
+    job = {"submit": 0, "run": 60, "tasks": 4, "tasks_per_node": 2, "cpu": 8, "gres": "gpu:1"}
+    assert totals(from_jobs([job], totals=given)) == [(2, cores, 0, 2, 60)]
+
+
+def test_gres_that_grows_with_the_nodes_is_still_per_node():
+    jobs = [{"submit": 0, "run": 60, "nodes": n, "job_gres": f"gpu:{n}"} for n in (1, 2, 4)]
+    assert [job[3] for job in totals(advised(jobs))] == [1, 4, 16]
