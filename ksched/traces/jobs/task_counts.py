@@ -50,13 +50,14 @@ def group_tasks(table: InputTable, taken: dict[str, Taken], ignored: Collection[
         return Tasks()
     keys = {name: column_key(taken[name].column) for name in ("cpu", "memory", "disk", "gpu") if name in taken}
     per_task: set[str] = {name for name, key in keys.items() if re.search(r"per_?task", key)}
-    if not (by_task or per_task):
+    has_gres = "gpu" in taken and is_gres(rows, taken["gpu"])
+    if not (by_task or per_task) or (by_task and totals and not has_gres):  # --total makes the others per pod
         return Tasks()
     tasks = pods if by_task else _count_column(rows, ignored, _TASKS, _NOT_THE_COUNT)
     nodes = pods if pods and not by_task else _count_column(rows, ignored, _NODES, _NOT_THE_COUNT)
     density = "" if tasks and nodes else _count_column(rows, ignored, _TASKS_PER_NODE, "max")
     others = [name for name in keys if name not in {"cpu", *per_task, *totals} and not taken[name].per]
-    is_slurm = per_task or density or ("gpu" in taken and is_gres(rows, taken["gpu"]))
+    is_slurm = per_task or density or has_gres
     per_node = [name for name in others if is_slurm or re.search(r"per_?node", keys[name])]
     sources = list(filter(None, (tasks, nodes, density)))
     if not (tasks and per_node) and not (per_task and len(sources) == 2):
@@ -86,7 +87,9 @@ def group_tasks(table: InputTable, taken: dict[str, Taken], ignored: Collection[
         rows.note(taken[name].column, "multiplied by the job's tasks, and shared by its nodes")
     for name in per_node if unknown.any() else ():
         text = f"{WARNING}read as per node, with one node for {unknown.sum():,} of {len(rows):,} jobs"
-        rows.note(taken[name].column, f"{text} that have several tasks; if they had more, add a column num_nodes")
+        advice = "if they had more, add a column num_nodes"
+        advice += "; for a pod per task, give --total none" * (by_task and not has_gres)
+        rows.note(taken[name].column, f"{text} that have several tasks; {advice}")
     return Tasks(column, frozenset(per_task), frozenset(per_task | summed))
 
 

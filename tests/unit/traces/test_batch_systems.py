@@ -337,3 +337,11 @@ def test_cores_beside_gres_are_totals_or_per_task(given, cores):
 def test_gres_that_grows_with_the_nodes_is_still_per_node():
     jobs = [{"submit": 0, "run": 60, "nodes": n, "job_gres": f"gpu:{n}"} for n in (1, 2, 4)]
     assert [job[3] for job in totals(advised(jobs))] == [1, 4, 16]
+
+
+def test_the_named_option_makes_each_task_a_pod():
+    jobs, columns = [{"submit": 0, "run": 60, "ntasks": 4, "cpus_per_task": 2, "mem_gb": 8}], {"pods": "ntasks"}
+    guessed = from_jobs(jobs, columns=columns)
+    assert totals(guessed) == [(1, 8, 8, 0, 60)]
+    assert any("--total none" in warning for warning in warnings(guessed))
+    assert totals(from_jobs(jobs, columns=columns, totals="none")) == [(4, 8, 32, 0, 60)]
