@@ -414,6 +414,8 @@ class JobPlan:
     ) -> str | None:
         """Plan a job and return None, or return why not: "" for lack of capacity."""
         if self.assigned and among is None and (assigned := self.assigned.get(row)) and size in (None, len(assigned)):
+            if size is None and len(assigned) <= self.size_of(row) < self._jobs.record(row).row.pods:
+                return ""  # its other pods have been given no nodes
             counts = np.bincount(assigned, minlength=self.capacity.table.n)
             if self._start(row, len(assigned), counts, _NO_ROWS, True) is None:
                 return None

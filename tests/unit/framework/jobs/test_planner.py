@@ -435,6 +435,12 @@ def test_assigned_nodes_replace_the_topology_policy_if_they_can(assigned, keys, 
     assert bool(requests) == (expected != assigned)
 
 
+def test_a_job_that_has_its_assigned_nodes_is_not_started_again():
+    plan = bench_of([1, 2, 2], *gang("a", 1, 1, least=1), policies=[policy(), last_nodes([])]).plan()
+    plan.assign_nodes(0, [0])
+    assert [plan.fill([0]), plan.fill([0]), plan.nodes(0).tolist()] == [[0], [], [0]]
+
+
 def racks(found):
     return type("Racks", (), {"name": "Racks", "generate_placements": lambda self, cycle, group, nodes: found})
 
