@@ -423,8 +423,12 @@ class JobLevel:
         if start.limits is not None:
             left = Counter(start.limits) - Counter(job.nodes.values())
             limits = np.array([left.get(name, 0) for name in capacity.table.node_names], dtype=np.int64)
-        if not is_uniform and len(capacity.fit(shapes, usable, limits)) < len(pods):
+        if not is_uniform and len(rows := capacity.fit(shapes, usable, limits)) < len(pods):
             return False
+        if not is_uniform and job.follows_plan:
+            for pod, row in zip(pods, rows, strict=True):
+                self._limits[pod.uid] = NodeLimits({capacity.table.node_names[row]: 1}, [pod.uid], capacity.table)
+            return True
         room = reduce(np.add, [capacity.room(shape, usable) for shape in set(shapes)])
         room = room if limits is None else np.minimum(room, limits)
         if room.sum() < len(pods):
@@ -458,7 +462,7 @@ class JobLevel:
         for job, start, uids in admitted:
             nodes = sorted(filter(None, map(self._capacity.table.node_of, uids)))
             if len(nodes) < len(uids) and job.queued:
-                job.has_stalled = True
+                job.has_stalled, job.follows_plan = True, not job.follows_plan
                 self.touch(job)
                 self._cancel_unreserved()
                 if uids[0] in self._limits:

@@ -58,6 +58,9 @@ class Job:
     was_interrupted = False
     has_stalled = False
     """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
+    follows_plan = False
+    """Whether unequal pods of it get exactly their planned nodes. Each stall toggles this: the scores may scatter the
+    small pods over the room for the large ones, and a filter may reject a planned node."""
     unfinished: frozenset[int] = frozenset()
     """The indexes of its pods that left without having done their work, until a replacement has. Like ``most_pods``,
     it is kept only for the log of completed jobs."""
