@@ -225,6 +225,9 @@ def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str
             raise InputError(f"column {name} is missing; the header is {header:.200}", where=where, hint=hint)
     for key, name in zip(keys, row, strict=True):
         if key and keys.count(key) > 1:
+            if 4 * sum(bool(re.match(r"\s*-?\d", cell)) for cell in row) > len(row):
+                hint = "add a first line that names the columns"
+                raise InputError("has no header: its first line holds numbers or dates", where=where, hint=hint)
             raise InputError(f"column {name.strip()} appears twice", where=where)
     return keys
 

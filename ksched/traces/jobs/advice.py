@@ -57,6 +57,7 @@ _ALLOCATED = r"alloc|provision|assign|num|count|(?<![a-z])n[a-z]?pus"
 _MOST_OFFERED = 3
 _MOST_PER_JOB = {"cpu": 4096, "gpu": 512}
 """The largest median that a column of cores or GPUs is believed to have."""
+_FEWEST_ALIKE = 10
 _MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 
 
@@ -76,7 +77,7 @@ def missing_submission(rows: Rows, ignored: Collection[str]) -> InputError:
     """Build the error for a table that has neither a submission time nor a start."""
     found = ", ".join(rows.names.values())
     hint = _offer("submit", rows, ignored) or _offer("start", rows, ignored)
-    hint = hint or f"add a header, or give --column submit=COLUMN; found: {found}"
+    hint = hint or f"give --column submit=COLUMN, or add a header if there is none; found: {found}"
     return InputError("no column is read as the submission time", where=rows.where, hint=hint)
 
 
@@ -165,6 +166,10 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
                 usual = f"{np.median(values[values > 0]):,.0f} {what}"
                 text = f"the median request is {usual} ({taken.column}); if it has another unit"
                 yield f"{WARNING}{text}, {taken.unit_hint(*others)}"
+    is_dated = jobs.clock.dates and "submit" in jobs.taken and "submit" not in jobs.chosen
+    if is_dated and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
+        text = f"all jobs are submitted at one time ({jobs.taken['submit'].column}), as in a snapshot of a queue"
+        yield f"{WARNING}{text}, which has no run times; export finished jobs, or give --column submit=COLUMN"
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
     if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:

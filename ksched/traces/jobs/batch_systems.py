@@ -165,7 +165,8 @@ def _over_chunks(resource: str | None, default: float) -> Callable[[str], float]
 def _pbs(view: _SystemTable) -> None:
     """Total the requests. PBS Pro states totals and chunks (``select``); Torque states them per node (``nodes``)."""
     asked = {name: f"Resource_List.{name}" for name in ("select", "nodes", "nodect", "ncpus", "procs", "mem", "pmem")}
-    asked |= {"ngpus": "Resource_List.ngpus", "slots": "total_execution_slots", "hosts": "unique_node_count"}
+    asked |= {name: f"Resource_List.{name}" for name in ("ngpus", "gpus")}
+    asked |= {"slots": "total_execution_slots", "hosts": "unique_node_count"}
 
     def number(name: str) -> Array:
         return view.checked(asked[name])
@@ -196,8 +197,8 @@ def _pbs(view: _SystemTable) -> None:
         derive("memory", "mem pmem select", memory, "b")
     elif "memory" not in view.table.columns:
         view.table.totals.add("memory")
-    gpus = _first(number("ngpus"), chunks("nodes", "gpus?"), chunks("select", "ngpus"))
-    derive("gpu", "ngpus nodes select", gpus, "gpus")
+    gpus = _first(number("ngpus"), chunks("nodes", "gpus?"), chunks("select", "ngpus"), number("gpus"))
+    derive("gpu", "ngpus nodes select gpus", gpus, "gpus")
 
 
 def _grid_engine(view: _SystemTable) -> None:

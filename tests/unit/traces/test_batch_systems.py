@@ -48,6 +48,7 @@ def test_grid_engine_has_slots_and_requests_per_slot():
     [
         ({"nodes": "2:ppn=8:gpus=2", "pmem": "1gb", "ncpus": "1"}, (2, 16, 16, 4)),
         ({"nodes": "1:ppn=4+n7:ppn=4", "mem": "2097152kb"}, (2, 8, 2, 0)),
+        ({"nodes": "1:ppn=4", "gpus": "2"}, (1, 4, 0, 2)),
         ({"select": "3:ncpus=4:mem=2gb:ngpus=1"}, (3, 12, 6, 3)),
         ({"nodect": "2", "ncpus": "6", "mem": "4gb", "select": "2:ncpus=3:mem=2gb"}, (2, 6, 4, 0)),
     ],
@@ -340,8 +341,25 @@ def test_gres_that_grows_with_the_nodes_is_still_per_node():
 
 
 def test_the_named_option_makes_each_task_a_pod():
-    jobs, columns = [{"submit": 0, "run": 60, "ntasks": 4, "cpus_per_task": 2, "mem_gb": 8}], {"pods": "ntasks"}
+    jobs, columns = (
+        [{"submit": 0, "run": 60, "ntasks": 4, "cpus_per_task": 2, "mem_gb": 8}],
+        {"pods": "ntasks", "cpu": "cpus_per_task"},
+    )
     guessed = from_jobs(jobs, columns=columns)
     assert totals(guessed) == [(1, 8, 8, 0, 60)]
     assert any("--total none" in warning for warning in warnings(guessed))
     assert totals(from_jobs(jobs, columns=columns, totals="none")) == [(4, 8, 32, 0, 60)]
+
+
+def test_a_snapshot_of_a_queue_gets_a_warning():
+    jobs = [{"time_stamp": "2026-03-14 09:10:00", "duration": 60 + number, "cpu": 2} for number in range(10)]
+    assert "submitted at one time (time_stamp)" in "".join(warnings(from_jobs(jobs)))
+    assert not warnings(from_jobs(jobs, columns={"submit": "time_stamp"}))
+
+
+def test_a_first_line_of_values_is_no_header(tmp_path):
+    (path := tmp_path / "jobs.log").write_text(
+        "7|7|ann|2026-03-14T09:10:00|00:02:01\n8|8|bo|2026-03-14T09:11:00|00:01:00\n"
+    )
+    with pytest.raises(InputError, match="has no header"):
+        from_jobs(path)
