@@ -1,4 +1,4 @@
-"""Traces that 0.4.0 imported from Kubernetes keep their content and replay as they did then."""
+"""Traces that releases imported from Kubernetes keep their content and replay as they did then."""
 
 from __future__ import annotations
 
@@ -9,10 +9,12 @@ import pytest
 import ksched
 from tests.released.imported_traces import placements
 
-FOLDER = Path(__file__).parent / "0.4.0" / "imported"
+FOLDER = Path(__file__).parent
 HASHES = {
-    "kubectl": "6fb5d8014e5fb1ce540d95f69a29746b3eb1b033bffd5dbe3a975e458beb4279",
-    "audit-log": "07332d77e8a07a5b1835e23be5a5e08aa776091c8180af579924daa2342cb749",
+    "0.4.0/imported/kubectl": "6fb5d8014e5fb1ce540d95f69a29746b3eb1b033bffd5dbe3a975e458beb4279",
+    "0.4.0/imported/audit-log": "07332d77e8a07a5b1835e23be5a5e08aa776091c8180af579924daa2342cb749",
+    "0.5.0/imported/kubectl": "8f90ee0f3d925499afab231f5c89fbbe4ead7ae2232633ef50b70d60fe162537",
+    "0.5.0/imported/audit-log": "3bd258b269e6025391e29ada9db541325a2025097411649430d76ea0ac89e124",
 }
 
 pytestmark = pytest.mark.parametrize("name", HASHES)
@@ -21,8 +23,8 @@ pytestmark = pytest.mark.parametrize("name", HASHES)
 def test_an_imported_trace_keeps_its_content_hash(name: str, tmp_path: Path) -> None:
     trace = ksched.load_trace(FOLDER / name)
     assert trace.content_hash == HASHES[name]
-    ksched.traces.write_trace(trace, tmp_path / name)
-    assert ksched.load_trace(tmp_path / name).manifest.content_hash == HASHES[name]
+    ksched.traces.write_trace(trace, tmp_path / "copy")
+    assert ksched.load_trace(tmp_path / "copy").manifest.content_hash == HASHES[name]
 
 
 @pytest.mark.slow
