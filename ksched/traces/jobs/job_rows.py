@@ -205,6 +205,8 @@ class JobRows:
 
     def _times(self) -> None:
         submit, known = self.time("submit")
+        if self.clock.strict and known.sum() >= 10 and self.taken["submit"].unit is None:
+            self._check_span(submit[known])
         start, started = self.time("start")
         end, ended = self.time("end")
         unset = started & (start < 86400 * US_PER_S) & (submit >= UNIX_S * US_PER_S)
@@ -231,7 +233,7 @@ class JobRows:
         self.changed(early, "started when submitted: the start lies before", Quality.TIME_INVERTED_FIXED)
         self.start, self.started = np.maximum(start - self.zero, self.submit), started
         self.end, self.ended = np.maximum(end - self.zero, self.start * started), ended
-        ended = ended & (end > 0)
+        ended = ended & ~np.isin(end, (0, -US_PER_S, -999 * US_PER_S))  # placeholders, also among negative times
         stamps = np.concatenate([since[ended], end[ended]])
         resolution = next((step for step in (86400, 60) if not (stamps % (step * US_PER_S)).any()), 1)
         self.recorded = consistency.Recorded(
@@ -241,6 +243,14 @@ class JobRows:
         )
         self._hold_until_eligible()
         self._run_times(ended, np.where(ended, end - since, 0))
+
+    def _check_span(self, submit: Array) -> None:
+        """Refuse submissions that span decades outside the present, as relative times in a small unit do."""
+        early, late = np.quantile(submit, (0.1, 0.9), method="nearest") / (365 * 86400 * US_PER_S)
+        if late - early > 20 and (early < 20 or late > 130):
+            taken, unit = self.taken["submit"], self.clock.unit or "s"
+            text = f"column {taken.column}: read in {unit}, most submissions span {late - early:,.0f} years"
+            raise InputError(text, where=self.rows.where, hint=taken.unit_hint("ms", "us"))
 
     def _hold_until_eligible(self) -> None:
         """Submit a held job when it became eligible. Until then it did not compete, and did not wait for capacity."""

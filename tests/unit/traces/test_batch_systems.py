@@ -363,3 +363,17 @@ def test_a_first_line_of_values_is_no_header(tmp_path):
     )
     with pytest.raises(InputError, match="has no header"):
         from_jobs(path)
+
+
+@pytest.mark.parametrize("step", [10**8, 10**9, 10**11])
+def test_relative_times_that_reach_the_range_of_unix_times_need_a_unit(step):
+    jobs = [{"submit": number * step, "run_s": 60, "cpu": 1} for number in range(20)]
+    with pytest.raises(InputError, match="years") as raised:
+        from_jobs(jobs)
+    assert "--unit submit=ms" in raised.value.hint
+    assert from_jobs(jobs, units={"submit": "us"}).pods["t_submit"].to_pylist()[-1] == 19 * step
+
+
+def test_a_job_may_end_before_time_zero():
+    jobs = [{"submit": submit, "end": end, "cpu": 1} for submit, end in ((-60, -55), (-30, 20), (10, 100))]
+    assert [job[4] for job in totals(from_jobs(jobs))] == [5, 50, 90]
