@@ -40,6 +40,11 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a run ends although a descheduler keeps evicting a job and a service": (
+        50681,
+        "gangs multi_node_jobs node_selectors taints services endless_service node_churn coscheduling "
+        "coscheduling_options rack_consolidation alpha_evolve kueue reclaim kueue_topology kueue_manifests descheduler",
+    ),
     "a gang keeps to its planned nodes while cycles take time": (
         40749,
         "gangs multi_node_jobs required_rack kueue rival_without_preemption",

@@ -469,7 +469,7 @@ class JobLedger:
             self._pods.worked(attempt.row, useful_ns, wasted_ns, stopped_ns)
             if useful_ns and attempt.replica is not None:
                 self.futile_restarts.pop(attempt.replica.row, None)
-                self.has_saved_work = True
+                self.has_saved_work |= attempt.replica.arrival.run_ns[0] is not None  # services have no end
 
 
 def _job_and_spec(arrival: Arrival) -> tuple[str, SpecInfo]:
