@@ -38,4 +38,6 @@ class PlanPromise:
         if self._blocked is not None:
             row = self._blocked.row
             return planner.room.total(row.shape) >= row.threshold
-        return len((planner.room.totals(read("shape"), exact=False) >= read("threshold")).nonzero()[0]) > 0
+        shapes, needed, room = read("shape"), read("threshold"), planner.room
+        rows = (room.totals(shapes, exact=False) >= needed).nonzero()[0].tolist()
+        return any(room.total(shapes.item(row)) >= needed.item(row) for row in rows)
