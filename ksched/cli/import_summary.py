@@ -58,7 +58,8 @@ def _totals(trace: Trace) -> str:
         if values.any()
     ]
     unknown = [f"without {nouns.count(int((~known).sum()), 'pod', ',')} of unknown run time"] * (not known.all())
-    return f"{jobs}; {', '.join([f'median run time {_duration(np.median(run[known]))}', *hours, *unknown])}"
+    median = pd.Series(run[known]).groupby(column(trace.pods, "workload_id")[known]).max().median()
+    return f"{jobs}; {', '.join([f'median run time {_duration(median)}', *hours, *unknown])}"
 
 
 def _time(trace: Trace, microseconds: int) -> str:

@@ -34,13 +34,17 @@ def find_header(head: Sequence[str], is_known: IsKnown, separators: Sequence[str
 
     head = [_COLOUR.sub("", line) for line in head]
     delimited = any(known(line.split(mark)) > 1 for line in head for mark in separators)
+    candidates: dict[int, tuple[bool, int]] = {}  # a report's summary can use the same words as its header
     for index, (line, below) in enumerate(pairwise(head)):
         if any(mark in line and known(line.split(mark)) for mark in separators):
-            return None
-        if line.strip() and _ruler_groups(below):
-            return index
-        if not delimited and max(known(line.split()), known(_wide_cells(line))) > 1:
-            return index
+            if not candidates:
+                return None
+            break
+        count = max(known(line.split()), known(_wide_cells(line)))
+        if (line.strip() and _ruler_groups(below)) or (count > 1 and not delimited):
+            candidates[index] = (not _has_number(line.split()), count)
+    if candidates:
+        return max(candidates, key=candidates.__getitem__)
     filled = [(index, line) for index, line in enumerate(head) if line.strip() and not _RULER.fullmatch(line)]
     for (index, line), (_, below) in pairwise(() if delimited else filled):
         if any(line.count(mark) == below.count(mark) > 0 for mark in separators):

@@ -152,3 +152,21 @@ def test_many_ignored_columns_are_cut_short_and_then_only_counted():
     assert "jobs: 200 ignored columns" in trace.notes
     assert any("x9 and 190 more" in note for note in trace.manifest.import_notes(first_ignored=True))
     assert any("x199" in note for note in trace.manifest.notes)
+
+
+def test_the_header_of_a_report_is_found_below_its_summary(tmp_path):
+    (tmp_path / "jobs.txt").write_text(
+        "Total wait time in queue : 20     Mean wait time in queue : 10\n"
+        "queue and user time summary\n\n"
+        "JobID   NumCores   SubmitTime   RunTime\n"
+        "a              2            0        60\n"
+        "b              4            5        30\n"
+    )
+    pods = from_jobs(tmp_path / "jobs.txt").pods
+    assert (pods["cpu_milli"].to_pylist(), pods["run_us"].to_pylist()) == ([2000, 4000], [60_000_000, 30_000_000])
+
+
+def test_the_median_run_time_is_that_of_jobs(tmp_path):
+    (tmp_path / "jobs.csv").write_text("submit,run,cpu,pods\n0,10,1,9\n0,20,1,1\n0,30,1,1\n")
+    result = CliRunner().invoke(app, ["import", str(tmp_path / "jobs.csv"), "-o", str(tmp_path / "out")])
+    assert "median run time 20 s" in result.output
