@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
@@ -132,6 +133,9 @@ def from_jobs(
         node_rows = listed.rows
         machines = node_table(node_rows, node_taken, clock, work.zero)
         notes = list(node_notes(listed, node_taken))
+        if infer and "disk" not in node_taken:
+            work.changed(work.disk > 0, "disk requests: left out, the node table has no column for disk")
+            work.disk = np.full(len(work.disk), np.nan)
     fit = NodeFit(work, machines)
     fit.divide_unevenly()
     tables = {"nodes": machines, **tables_of(work, machines, preempt=preempt)}
@@ -172,7 +176,8 @@ def _lists_tasks(rows: Rows) -> bool:
 def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
     """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
     models = work.texts("gpu_model")
-    requests = {"cpu": work.cpu[work.row], "memory": work.memory[work.row], "gpu": work.gpu[work.row]}
+    requests = {name: getattr(work, name)[work.row] for name in (*_REQUESTS, "disk")}
+    requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
     nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
     if nodes.column("gpu_model").null_count and models.null_count < len(models):
         work.changes["GPU models: left out, the nodes are proposed"] = len(models) - models.null_count
@@ -260,6 +265,12 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
         f"request more GPUs per pod than any node has{source('gpu')}": gpu
         > nodes["gpu_count"].to_numpy().max(initial=0),
     }
+    disk = nodes["disk_b"].fill_null(0).to_numpy().max(initial=0) if "disk_b" in nodes.column_names else 0
+    job_problems[f"request more disk per pod than any node has{source('disk')}"] = jobs.disk > disk
+    offered = pc.list_flatten(nodes["extended"]).to_pylist() if "extended" in nodes.column_names else []
+    for name in resource_columns(jobs.rows):
+        most = max((entry["qty"] for entry in offered if entry["name"] == name), default=0)
+        job_problems[f"request more {name} per pod than any node has"] = jobs.rows.numbers(name) > most
     for problem, rows in job_problems.items():
         yield from _warning(jobs, rows, problem)
     node_problems = {

@@ -178,7 +178,8 @@ def proposed_nodes(
 ) -> tuple[pa.Table, str]:
     """Propose identical nodes that fit the largest pod, and the whole demand 90% of the time; also describe them.
 
-    ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu; models are not told apart.
+    ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended
+    resources. Models are not told apart.
     """
     most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
     gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0
@@ -189,26 +190,26 @@ def proposed_nodes(
     ratio = total["memory"] / total["cpu"] if total["cpu"] else 4 * GIB / 1000
     memory = max(2 ** int(np.ceil(np.log2(max(ratio * cores * 1000, GIB)))), int(np.ceil(most["memory"])))
     shape = {"cpu": cores * 1000.0, "memory": float(memory), "gpu": float(gpus)}
+    for name in (name for name in asked if name not in shape and most[name] > 0):
+        share = total[name] / total["cpu"] * shape["cpu"] if total["cpu"] else 0
+        shape[name] = 2 ** np.ceil(np.log2(max(share, most[name], GIB if name == "disk" else 1)))
+    others = {name: amount for name, amount in shape.items() if name not in (*RESOURCES, "disk")}
     need = [level(start, run, np.nan_to_num(asked[name])) / shape[name] for name in shape if shape[name]]
     count = max(int(np.ceil(max(need))), at_least)
     kinds = models.drop_null().unique().to_pylist()
     model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
-    table = table_of(
-        NODES,
-        {
-            "node_id": [0],
-            "name": ["node"],
-            "cpu_milli": [shape["cpu"]],
-            "memory_b": [memory],
-            "gpu_count": [gpus],
-            "gpu_model": [model],
-            "count": [count],
-        },
-    )
+    node = {"node_id": 0, "name": "node", "count": count, "cpu_milli": shape["cpu"], "memory_b": memory}
+    node |= {"gpu_count": gpus, "gpu_model": model}
     summary = f"{nouns.count(count, 'node')} of {nouns.count(cores, 'core')}, {memory / GIB:,.0f} GiB"
+    if "disk" in shape:
+        node["disk_b"] = shape["disk"]
+        summary += f", {shape['disk'] / GIB:,.0f} GiB of disk"
+    if others:
+        node["extended"] = [{"name": name, "qty": amount} for name, amount in others.items()]
+        summary += "".join(f", {amount:,.0f} {name}" for name, amount in others.items())
     if gpus:
         summary += f" and {nouns.count(gpus, 'GPU')}"
-    return table, summary
+    return table_of(NODES, {name: [value] for name, value in node.items()}), summary
 
 
 def _usual(values: Array) -> float:

@@ -8,6 +8,7 @@ import pyarrow as pa
 import pytest
 
 from ksched.errors import InputError
+from ksched.traces.check import check
 from ksched.traces.jobs.node_list import level, proposed_nodes
 from tests.unit.messages import count_of, pattern
 from tests.unit.traces.job_tables import GIB, REFUSED, S, array, column, imported, noted, outcome
@@ -122,6 +123,25 @@ def propose(cores, gib, gpus=0, models=(None,), run=10, **options):
 )
 def test_proposed_nodes_hold_the_largest_pod_and_the_demand(cores, gib, gpus, summary):
     assert propose(cores, gib, gpus)[1] == summary
+
+
+def test_proposed_nodes_have_the_disk_and_the_extended_resources_that_jobs_request():
+    trace = imported({"cpu": [2, 2], "disk_gb": [10, 30], "a.io/fpga": [0, 3]})
+    assert column(trace.nodes, "disk_b", GIB) == [128]  # 10 GiB for each of 8 cores, rounded up
+    assert column(trace.nodes, "extended") == [[{"name": "a.io/fpga", "qty": 8}]]
+    assert "infeasible" not in str(check(trace))
+
+
+def test_disk_requests_are_left_out_if_the_nodes_state_no_disk():
+    trace = imported({"cpu": [1, 1], "disk_gb": [10, 0]}, {"cpu": [4]})
+    assert column(trace.pods, "disk_b") == [None, None]
+    assert [count for reason, count in trace.manifest.changes.items() if "disk" in reason] == [1]
+
+
+@pytest.mark.parametrize("name", ["disk_gb", "a.io/fpga"])
+def test_a_request_that_no_node_has_is_a_warning(name):
+    trace = imported({"cpu": 1, name: [2, 3]}, {"cpu": [4], name: 2})
+    assert noted(trace, "warning", "1 of 2 jobs", name)
 
 
 def test_a_proposed_node_has_four_times_the_usual_cores_and_the_ratio_of_the_work():

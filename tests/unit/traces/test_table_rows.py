@@ -403,7 +403,8 @@ def test_a_wait_within_the_run_time_is_subtracted_unless_the_column_was_chosen(o
 
 
 def test_notes_name_the_columns_that_were_not_read():
-    trace = imported({"cpu": [1], "cores": 2, "my_mem": 3, "a.io/x": 1}, {"cpu": [4], "cores": 8, "my_duration": 5})
+    nodes = {"cpu": [4], "cores": 8, "my_duration": 5, "a.io/x": 1}
+    trace = imported({"cpu": [1], "cores": 2, "my_mem": 3, "a.io/x": 1}, nodes)
     assert noted(trace, "jobs", "cores, my_mem") and not noted(trace, "a.io/x") and not noted(trace, "nodes.run")
     assert noted(trace, "jobs", "--column cpu=cores") and noted(trace, "nodes", "--column nodes.cpu=cores")
     assert noted(trace, "--column memory=my_mem")
