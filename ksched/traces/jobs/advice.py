@@ -22,14 +22,14 @@ from ksched.traces.schema import WARNING
 _PARTS = "(instance|replica|worker|pod|node|host)"
 _TIMES = ("submit", "start", "end")
 _WORDS = {
-    "cpu": r"cpu|core|proc(essor)?s|slots",
+    "cpu": r"cpu|core|proc(essor)?s|(num|(?<![a-z])n)_?proc$|slots|threads",
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
-    "gpu": r"(?<!per_)gpu|accel|(?<![a-z])[gt]res(?![a-z])",
+    "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
     "pods": rf"(num|number|count|(?<![a-z])n)_?(of_)?{_PARTS}s|{_PARTS}s?_?(count|num|alloc|req)|tasks$",
     "submit": r"submi|creat|arriv|queued|enqueue",
-    "start": r"start|beg[aiu]n|launch|dispatch",
-    "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)",
+    "start": r"start|beg[aiu]n|launch|dispatch|^running(_at)?$",
+    "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)|^done(_at)?$",
 }
 """What the name of a column with this meaning contains."""
 _USAGE = (
@@ -45,7 +45,7 @@ _NOT_A_TIME = (
     r"count|num|code|status|hour|day|week|month|year|(?<![a-z])(by|to|since)(?![a-z])"
 )
 _EXCLUDED = {
-    "cpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|gpu",
+    "cpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|gpu|threads_?per_?core",
     "memory": f"{_USAGE}|{_NOT_AN_AMOUNT}|gpu",
     "gpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
     "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
@@ -87,6 +87,7 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     named = [key for key in ignored if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
     named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
     if name in _TIMES:
+        named.sort(key=lambda key: rows.text(key).null_count > len(rows) / 2)
         units = {rows.names[key]: "" for key in named if _is_time(rows, name, key, first_time)}
     elif name == "pods":
         units = {rows.names[key]: "" for key in named if _is_count(rows, key)}
@@ -170,6 +171,7 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
     if is_dated and len(jobs.submit) >= _FEWEST_ALIKE and not np.ptp(jobs.submit):
         text = f"all jobs are submitted at one time ({jobs.taken['submit'].column}), as in a snapshot of a queue"
         yield f"{WARNING}{text}, which has no run times; export finished jobs, or give --column submit=COLUMN"
+    yield from _limit_is_usage(jobs)
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
     if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:
@@ -178,3 +180,14 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
             hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
             hint += "" if jobs.clock.dates else ", and likewise --unit submit="
             yield f"{WARNING}the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
+
+
+def _limit_is_usage(jobs: JobRows) -> Iterator[str]:
+    """Warn of a column such as ``walltime`` that has the time used, from which policies would know each run time."""
+    known = jobs.has_run & (jobs.run > 0) & (jobs.limit > 0)
+    run, limit = jobs.run[known] / US_PER_S, jobs.limit[known]
+    if "time_limit" not in jobs.chosen and len(np.unique(run)) >= _FEWEST_ALIKE:
+        multiple = np.round(limit / run)  # of the job's nodes or cores
+        if ((multiple > 0) & np.isclose(limit, multiple * run, rtol=1e-6)).mean() > 0.9:
+            text = f"{jobs.taken['time_limit'].column} is read as the time limit, but is a multiple of each run time"
+            yield f"{WARNING}{text}; if it is the time used, give --column time_limit="

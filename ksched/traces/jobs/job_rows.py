@@ -365,7 +365,7 @@ def job_names(jobs: JobRows) -> pa.Array:
     if jobs.taken.keys().isdisjoint(("task", "attempt")):
         other = jobs.submitted != jobs.submitted[first]
         text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
-        hint = "name the column that numbers the rows of a job (task=COLUMN), or make each row a job (job=)"
+        hint = "give --column job= to make each row a job, or --column task=COLUMN if one numbers the rows of a job"
         jobs.refuse(other, "job", text, hint)
     if not jobs.clock.strict:
         return names

@@ -94,8 +94,8 @@ JOB_COLUMNS = (
     _meaning("end", "time", "when it ended; empty or 0: it had not, or it is not recorded", "end_time ended ended_at "
              "time_end finish_time finished finished_at completion_time deletion_time deleted stop_time "
              "end_timestamp deletion_timestamp complete"),
-    _meaning("run", "duration", "how long it ran once it had started", "run_time runtime duration elapsed "
-             "elapsed_time service_time execution_time exec_time length lifetime wall_clock realtime "
+    _meaning("run", "duration", "how long it ran once it had started", "run_time runtime realtime duration elapsed "
+             "elapsed_time service_time execution_time exec_time length lifetime wall_clock "
              "resources_used.walltime"),
     _meaning("pods", "number", "how many equal pods the row stands for, or how many nodes", "num_pods replicas "
              "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas "
@@ -206,7 +206,7 @@ class Taken:
 
 def counts_nodes(pods: Taken) -> bool:
     """Return whether the column of pods is named as a number of nodes, as in batch systems."""
-    return "node" in column_key(pods.column)
+    return re.search("node|machine|(?<!min)host", _letters(column_key(pods.column))) is not None  # MinHosts are slots
 
 
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:

@@ -10,7 +10,7 @@ from ksched.traces.jobs import consistency
 from ksched.traces.jobs.advice import suggestions
 from ksched.traces.jobs.consistency import Recorded
 from tests.unit.messages import pattern
-from tests.unit.traces.job_tables import REFUSED, T, array, imported, matched, noted, outcome
+from tests.unit.traces.job_tables import REFUSED, T, array, column, imported, matched, noted, outcome
 
 NAN = math.nan
 
@@ -339,3 +339,38 @@ def test_an_unusual_median_casts_doubt_on_the_unit(columns, options, facts):
 @pytest.mark.parametrize(("name", "doubted"), [("cpu_avg", True), ("max_cpu_req", False), ("req_cpu_time", True)])
 def test_a_chosen_column_that_is_named_like_usage_is_doubted(name, doubted):
     assert noted(imported({name: [1]}, columns={"cpu": name}), name, "named like usage") == doubted
+
+
+@pytest.mark.parametrize(
+    ("name", "meaning"), [("numProc", "cpu"), ("nproc", "cpu"), ("num_hwthreads", "cpu"), ("num_acc", "gpu")]
+)
+def test_short_names_of_requests_are_offered(name, meaning):
+    assert noted(imported({name: [2, 4]}), f"--column {meaning}={name}")
+
+
+@pytest.mark.parametrize("name", ["threads_per_core", "process", "acc", "num_accounts"])
+def test_similar_names_are_not_offered(name):
+    assert not noted(imported({name: [2, 4]}), "--column")
+
+
+def test_an_end_that_most_jobs_have_is_offered_first():
+    ends = {"Completed": [T + 9, None, None], "Done": [None, T + 9, T + 9]}
+    trace = imported({"submit": T, "run_s": None, "Running": T + 1, **ends})
+    assert noted(trace, "--column start=Running") and noted(trace, "--column end=Done", "Completed")
+
+
+def test_hosts_are_counted_like_nodes():
+    trace = imported({"numHosts": [1, 2, 4], "cpu": [8, 16, 32]}, columns={"pods": "numHosts"})
+    assert column(trace.pods, "cpu_milli") == [8000] * 7
+
+
+def test_a_workflows_realtime_is_preferred_to_its_duration_since_the_submission():
+    trace = imported({"run_s": None, "duration": ["1m 23s"], "realtime": ["3s"]})
+    assert column(trace.pods, "run_us") == [3_000_000]
+
+
+@pytest.mark.parametrize(("factor", "more", "warns"), [(1, 0, True), (16, 0, True), (1, 7, False), (0, 3600, False)])
+def test_a_time_limit_that_is_the_time_used_is_a_warning(factor, more, warns):
+    runs = list(range(100, 120))
+    trace = imported({"run_s": runs, "cpu": 1, "walltime": [run * factor + more for run in runs]})
+    assert noted(trace, "walltime", "--column time_limit=") == warns
