@@ -26,7 +26,8 @@ _WORDS = {
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
-    "pods": rf"(num|number|count|(?<![a-z])n)_?(of_)?{_PARTS}s|{_PARTS}s?_?(count|num|alloc|req)|tasks$",
+    "pods": rf"(num|number|count|(?<![a-z])n|alloc(ated)?|req(uested)?)_?(of_)?{_PARTS}s|"
+    rf"{_PARTS}s?_?(count|num|alloc|req)|tasks$",
     "submit": r"submi|creat|arriv|queued|enqueue",
     "start": r"start|beg[aiu]n|launch|dispatch|^running(_at)?$",
     "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)|^done(_at)?$",
@@ -34,7 +35,8 @@ _WORDS = {
 """What the name of a column with this meaning contains."""
 _USAGE = (
     r"usage|used|util|(?<![a-z])(avg|ave|mean|max|peak|rss|pct)|average|percent|ratio|eff|load|cycles|wasted|consum|"
-    r"cput|time|hours?|hrs|sec(ond)?s?(?![a-z])|minutes|days|cost|price|power|energy|temp"
+    r"cput|time|hours?|hrs|sec(ond)?s?(?![a-z])|minutes|days|cost|price|power|energy|temp|"
+    r"above|ahead|queued|pending|running|idle"
 )
 _NOT_AN_AMOUNT = (
     r"type|model|spec|name|(?<![a-z])ids?(?![a-z])|index|freq|speed|bandwidth|arch|score|flag|^(is|has)_|"
@@ -128,7 +130,7 @@ def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
     try:
         values = amounts(replace(rows, notes={}), taken)[0] / (1000 if name == "cpu" else 1)
     except InputError:
-        return "" if name == "gpu" and "res" in key else None  # Slurm's resources, which the import explains
+        return None
     if (values < -1).any() or not len(values := values[values > 0]):
         return None
     if name not in _MOST_PER_JOB:

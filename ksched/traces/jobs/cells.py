@@ -21,6 +21,7 @@ from ksched.errors import InputError
 from ksched.objects.resources import is_extended
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.slurm import is_tres, tres_gpus
 from ksched.traces.jobs.usual_columns import UNITS, Taken
 from ksched.traces.rows import Array, Rows, matches
 from ksched.units import SECOND
@@ -75,7 +76,10 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
     if kind == "duration" and pa.types.is_duration(cells.type):
         microseconds = cells.cast(pa.duration("us"), safe=False).cast(pa.int64())
         return microseconds.to_numpy(zero_copy_only=False) / 1e6, replace(taken, unit="s")
-    if kind == "gpu" and rows.is_text(column) and matches(cells, r"(^|[,/:])gpu(:|,|$)").any():
+    if kind == "gpu" and is_tres(rows, column):
+        values, unit = tres_gpus(rows, column), "gpus"
+        rows.note(column, "GPUs counted as in Slurm's gres/gpu=N; types and other resources are not read")
+    elif kind == "gpu" and rows.is_text(column) and matches(cells, r"(^|[,/:])gpu(:|,|$)").any():
         rows.refuse(matches(cells, "gpu[^,]*="), column, "is not written as gpu:N or gpu:TYPE:N")
         counts, codes = rows.parse(column, lambda cell: sum(float(count or 1) for count in _GRES.findall(cell)))
         values, unit = np.array([*counts, np.nan])[codes], "gpus"

@@ -19,6 +19,7 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.cells import amounts, duration_readings
+from ksched.traces.jobs.slurm import is_tres
 from ksched.traces.jobs.usual_columns import UNITS, Taken, counts_nodes
 from ksched.traces.rows import Array, Rows, matches
 
@@ -179,7 +180,7 @@ def with_limit_unit(rows: Rows, taken: Taken, run: Array, run_unit: str | None) 
 def is_gres(rows: Rows, taken: Taken) -> bool:
     """Return whether a column has requests in Slurm's form ``gpu:N``, which counts per node."""
     key = column_key(taken.column)
-    if taken.meaning.name != "gpu" or re.search("alloc|total|used|per_?(task|job)", key):
+    if taken.meaning.name != "gpu" or re.search("alloc|total|used|per_?(task|job)", key) or is_tres(rows, key):
         return False
     return key == "gres" or bool(matches(rows.text(key), r"\bgpu:").any())
 
@@ -248,6 +249,8 @@ def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float
     name, key = taken.meaning.name, column_key(taken.column)
     if re.search("per_|ppn|total", key):
         return "total" in key
+    if is_tres(rows, key):
+        return True
     several = (count > 1) & (values > 0)
     alone = values[(count == 1) & (values > 0)].max(initial=0)
     asked, pods = values[several], count[several]

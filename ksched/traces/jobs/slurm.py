@@ -158,7 +158,7 @@ def is_sacct(rows: Rows) -> bool:
 
 def translate_sacct(table: InputTable) -> None:
     """Reduce sacct output to one row per job that ran, with one pod per allocated node."""
-    if not table.first("submit", "start") and not {"submit", "start"} & table.columns.keys():
+    if {"submit", "start"}.isdisjoint({*table.columns, *assign(table.rows, JOB_COLUMNS, {}, {})}):
         raise InputError("this sacct output has neither Submit nor Start", where=table.rows.where, hint=SACCT_HINT)
     for key, cells in table.rows.columns.items():  # headers retyped as "Req Mem"
         if "_" in key and key.replace("_", "") in SACCT_FIELDS - table.rows.columns.keys():
@@ -288,6 +288,16 @@ def _tres(text: str, name: str, bare: float) -> float:
     if name in entries:
         return _amount(entries[name], bare)
     return sum(_amount(value) for key, value in entries.items() if key.startswith(f"{name}:"))
+
+
+def is_tres(rows: Rows, column: str) -> bool:
+    """Return whether a column has lists such as ``cpu=4,gres/gpu=1``, which are totals over a job's nodes."""
+    return rows.is_text(column) and bool(matches(rows.text(column), r"(^|,)(billing|cpu|node|gres/gpu[^,=]*)=\d").any())
+
+
+def tres_gpus(rows: Rows, column: str) -> Array:
+    """Read the GPUs in a column of such lists."""
+    return _numbers(rows, column, partial(_tres, name="gres/gpu", bare=1))
 
 
 def _gpus(gres: str) -> Iterator[tuple[str | None, int]]:

@@ -1,6 +1,7 @@
 """The evidence that each inference from a job table needs, from both sides of its limit."""
 
 import math
+import re
 
 import numpy as np
 import pytest
@@ -374,3 +375,13 @@ def test_a_time_limit_that_is_the_time_used_is_a_warning(factor, more, warns):
     runs = list(range(100, 120))
     trace = imported({"run_s": runs, "cpu": 1, "walltime": [run * factor + more for run in runs]})
     assert noted(trace, "walltime", "--column time_limit=") == warns
+
+
+def test_the_advice_for_a_table_derived_from_slurm_gives_its_totals():
+    tres = ["cpu=4,gres/gpu=1,node=1", "cpu=8,gres/gpu:a100=4,gres/gpu=4,node=2", "cpu=4,node=1"]
+    jobs = {"req_cpus": [4, 8, 4], "req_tres": tres, "alloc_nodes": [1, 2, 1], "gpus_ahead": [7, 9, 3]}
+    offered = dict(re.findall(r"--column (\w+)=(\w+)", " ".join(imported(jobs).notes)))
+    assert offered == {"cpu": "req_cpus", "gpu": "req_tres", "pods": "alloc_nodes"}
+    assert not noted(imported(jobs), "--column", "gpus_ahead")
+    pods = imported(jobs, columns=offered).pods
+    assert (column(pods, "gpu_count"), column(pods, "cpu_milli")) == ([1, 2, 2, 0], [4000] * 4)
