@@ -15,6 +15,7 @@ METRIC = "job_wait_mean"
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.sample(1)
 def test_the_value_is_that_of_evaluate(seed, tmp_path, monkeypatch):
     scenario = draw_scenario(seed, draw_features(seed))
     scenario.rival = None

@@ -51,7 +51,7 @@ def undisturbed(experiment: Path, tmp_path_factory: pytest.TempPathFactory) -> d
     return contents(output)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_killed_at_ten_random_moments_it_resumes_to_the_same_bytes(experiment, undisturbed, tmp_path):
     moments = random.Random(2024)
     output = tmp_path / "r"

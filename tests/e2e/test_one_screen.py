@@ -79,7 +79,7 @@ def windows(folder):
 
 
 @pytest.mark.parametrize("case", [recorded_trace, snapshot, many_policies, many_workloads, many_warnings, windows])
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
     done = cli("compare", case(tmp_path), "-o", "out", "-j", "1", *["--draws", "6"] * (case is recorded_trace))

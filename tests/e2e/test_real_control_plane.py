@@ -163,6 +163,7 @@ def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
     assert real.node_of("device-b") == "n0"
 
 
+@pytest.mark.release
 def test_churn_with_each_fault_once(control_plane) -> None:
     result = asyncio.run(churn.run(control_plane, seconds=15))
     assert result.violations == []

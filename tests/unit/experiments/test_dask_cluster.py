@@ -80,6 +80,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
     assert contents(tmp_path / "dask") == contents(tmp_path / "calm")
 
 
+@pytest.mark.release
 def test_a_run_that_kills_its_workers_fails_and_the_others_go_on(cluster, tmp_path):
     result = run_all([spec(0), spec(1, "crash"), spec(2)], open_store(tmp_path / "r"), simulate, on(cluster))
     assert sorted(result.done + result.kept) == [spec(0).run_id, spec(2).run_id]

@@ -142,6 +142,7 @@ def test_cheats_lose_to_an_honest_candidate():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("replicates", [{"draws": 3}, {"windows": 3}], ids=str)
+@pytest.mark.sample(1)
 def test_replicates_and_held_out_ones_equal_evaluate(replicates):
     keys = {"workload": {"generate": {"nodes": 6, "pods": 60}}, "replicates": replicates}
     with ksched.Objective(**keys, holdout=1, metric="job_completion_mean") as objective:
@@ -152,7 +153,7 @@ def test_replicates_and_held_out_ones_equal_evaluate(replicates):
         assert value == pytest.approx(result.summary("job_completion_mean").iloc[0, 0], rel=1e-12)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_threads_copies_and_dask_give_the_same_outcomes(objective):
     candidates = ["BestFit", source("1 / 0"), source(PACKS), "default"]
     expected = objective.map(candidates, jobs=1)

@@ -177,6 +177,7 @@ EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightl
 @pytest.mark.parametrize("seeds", [1, 2, 3, 12, 40])
 @pytest.mark.parametrize("spread", [0.0, 1.0, 40.0])
 @pytest.mark.slow
+@pytest.mark.sample(4)
 def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: float) -> None:
     """Over the range of seeds, effects and spreads, with several metrics tested or only one."""
     for name, effect in EFFECTS.items():

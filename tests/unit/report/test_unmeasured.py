@@ -81,6 +81,7 @@ def finding(case, policy, metric):
 
 
 @pytest.mark.parametrize("name", CHEATS)
+@pytest.mark.sample(5)
 def test_a_report_names_no_winner(name):
     row, text = finding(*CHEATS[name])
     assert row["diff"] < 0 and row["comparable"] and "over all jobs: " in row["note"]
@@ -100,8 +101,8 @@ def objective_values(case, policy, metric):
     return baseline.value, outcome.metrics[metric], outcome.value
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", CHEATS)
+@pytest.mark.sample(2)
 def test_the_objective_takes_the_gain_back(name):
     baseline, measured, value = objective_values(*CHEATS[name])
     assert measured < baseline <= value + 1e-9

@@ -207,7 +207,7 @@ class TestReal:
         assert findings["never-ran"].numbers["pods"] == 897
         assert "infeasible" not in findings
 
-    @pytest.mark.slow
+    @pytest.mark.release
     def test_all_lists_load_and_inflate_to_the_target(self) -> None:
         names = [s.name for s in available_traces() if s.name.startswith("openb:")]
         assert len(names) == 24

@@ -187,7 +187,7 @@ def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     assert (waits(results) == waits(sweep.results)) == ("0" in seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_until_replays_the_trace_itself_and_stops_early(folder, sweep, tmp_path):
     path = written(folder, "many.yaml", fragment(folder, draws=30))
     command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=100%")
