@@ -31,7 +31,7 @@ class ReplayOptions(Options):
 
     mode: Mode | None = Field(None, description="default: the mode the trace's manifest recommends")
     expand: Literal["workloads", "pods"] | None = Field(
-        None, description="timestamp: Jobs and Deployments from the trace (workloads), or bare Pods"
+        None, description="timestamp: Jobs and Deployments from the trace (workloads, the default), or bare Pods"
     )
     horizon: Duration | None = Field(
         None,
