@@ -17,7 +17,7 @@ from ksched.traces.jobs.advice import doubts, missing_submission, suggestions
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
-from ksched.traces.jobs.job_rows import JobRows, job_rows
+from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
@@ -26,7 +26,7 @@ from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, rival_columns, usual_names
 from ksched.traces.rows import Rows
 from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manifest
-from ksched.traces.trace import Array, Trace
+from ksched.traces.trace import Array, Trace, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
 _REQUESTS = ("cpu", "memory", "gpu")
@@ -176,7 +176,7 @@ def _lists_tasks(rows: Rows) -> bool:
 def _propose_nodes(work: JobRows, at_least: int) -> pa.Table:
     """Propose nodes, and drop the job constraints that identical nodes cannot satisfy."""
     models = work.texts("gpu_model")
-    requests = {name: getattr(work, name)[work.row] for name in (*_REQUESTS, "disk")}
+    requests = {name: getattr(work, name)[work.row] for name in REQUESTS}
     requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
     nodes, summary = proposed_nodes(work.submit[work.row], work.known_run()[work.row], requests, models, at_least)
     if nodes.column("gpu_model").null_count and models.null_count < len(models):
@@ -246,7 +246,9 @@ def _warning(jobs: JobRows, rows: Array, problem: str) -> Iterator[str]:
 def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
     """Warn of values that suggest a wrong unit or a missed column."""
     gpu = np.nan_to_num(jobs.gpu)
-    memory = nodes["memory_b"].fill_null(0).to_numpy() if "memory_b" in nodes.column_names else np.zeros(len(nodes))
+    memory, disk = (
+        column(nodes, name) if name in nodes.column_names else np.zeros(len(nodes)) for name in ("memory_b", "disk_b")
+    )
     cpu = nodes["cpu_milli"].to_numpy()
     from_median = abs(jobs.submit - np.median(jobs.submit))
 
@@ -264,9 +266,8 @@ def implausible(jobs: JobRows, nodes: pa.Table) -> Iterator[str]:
         f"request more memory per pod than any node has{source('memory')}": jobs.memory > memory.max(initial=0),
         f"request more GPUs per pod than any node has{source('gpu')}": gpu
         > nodes["gpu_count"].to_numpy().max(initial=0),
+        f"request more disk per pod than any node has{source('disk')}": jobs.disk > disk.max(initial=0),
     }
-    disk = nodes["disk_b"].fill_null(0).to_numpy().max(initial=0) if "disk_b" in nodes.column_names else 0
-    job_problems[f"request more disk per pod than any node has{source('disk')}"] = jobs.disk > disk
     offered = pc.list_flatten(nodes["extended"]).to_pylist() if "extended" in nodes.column_names else []
     for name in resource_columns(jobs.rows):
         most = max((entry["qty"] for entry in offered if entry["name"] == name), default=0)

@@ -179,7 +179,7 @@ def proposed_nodes(
     """Propose identical nodes that fit the largest pod, and the whole demand 90% of the time; also describe them.
 
     ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended
-    resources. Models are not told apart.
+    resources. The demand for all GPU models is pooled.
     """
     most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
     gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0

@@ -158,7 +158,9 @@ def is_sacct(rows: Rows) -> bool:
 
 def translate_sacct(table: InputTable) -> None:
     """Reduce sacct output to one row per job that ran, with one pod per allocated node."""
-    if {"submit", "start"}.isdisjoint({*table.columns, *assign(table.rows, JOB_COLUMNS, {}, {})}):
+    times = {"submit", "start"}
+    has_time = table.first(*times) or times & table.columns.keys()
+    if not has_time and times.isdisjoint(assign(table.rows, JOB_COLUMNS, {}, {})):  # such as submit_time
         raise InputError("this sacct output has neither Submit nor Start", where=table.rows.where, hint=SACCT_HINT)
     for key, cells in table.rows.columns.items():  # headers retyped as "Req Mem"
         if "_" in key and key.replace("_", "") in SACCT_FIELDS - table.rows.columns.keys():
