@@ -299,6 +299,7 @@ def is_tres(rows: Rows, column: str) -> bool:
 
 def tres_gpus(rows: Rows, column: str) -> Array:
     """Read the GPUs in a column of such lists."""
+    rows.refuse(matches(rows.text(column), r"(^|,)\s*gpu[:=]"), column, "is not written as gres/gpu=N")
     return _numbers(rows, column, partial(_tres, name="gres/gpu", bare=1))
 
 

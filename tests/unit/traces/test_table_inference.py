@@ -385,3 +385,9 @@ def test_the_advice_for_a_table_derived_from_slurm_gives_its_totals():
     assert not noted(imported(jobs), "--column", "gpus_ahead")
     pods = imported(jobs, columns=offered).pods
     assert (column(pods, "gpu_count"), column(pods, "cpu_milli")) == ([1, 2, 2, 0], [4000] * 4)
+
+
+@pytest.mark.parametrize("cell", ["cpu=4,gpu=2", "cpu=4,gpu:2"])
+def test_gpus_in_a_list_of_another_form_are_refused_rather_than_lost(cell):
+    with pytest.raises(InputError, match=pattern("row 1", "gres/gpu=N")):
+        imported({"res": [cell]}, columns={"gpu": "res"})
