@@ -27,6 +27,7 @@ from ksched.cli import (
     snapshot,
     traces,
 )
+from ksched.common.plugin_warnings import printing_once
 from ksched.errors import PluginWarning
 
 app = typer.Typer(
@@ -47,11 +48,13 @@ def _version(wanted: bool) -> None:
 
 @app.callback()
 def _options(
+    context: typer.Context,
     version: Annotated[
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
     warnings.showwarning = _one_line_warning
+    context.with_resource(printing_once())
 
 
 def _one_line_warning(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from ksched.cli.options import output_option
+from ksched.common.plugin_warnings import about_plugin, mark_printed, not_printed
 from ksched.common.terminal import Console, indented
 from ksched.errors import InputError
 
@@ -130,6 +131,9 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
     except InputError as error:
         console.print(f"warning: {error}", highlight=False, soft_wrap=True)
         return
+    subject = f"{plugin.name} {json.dumps(args, default=str)}" if args else plugin.name
+    console.print(f"checking {subject} on synthetic pods", highlight=False, markup=False, soft_wrap=True)
+    violations: tuple[str, ...] = ()
     with printing(lines=0) as printed:
         try:
             raise_violations(checks)
@@ -138,10 +142,13 @@ def warn_of_plugin(plugin: PluginClass, args: dict[str, Any], console: Console) 
             if checks[0].subject.endless:
                 raise
             found = [str(error)]
-    for text in (*found, printed.warning()):
-        if text is not None:
-            about = text if text.startswith("plugin ") else f"plugin {plugin.name}: {text}"
-            console.print(f"warning: {about}", highlight=False, soft_wrap=True)
+            violations = error.violations
+    warnings = [about_plugin(plugin.name, text) for text in (*found, printed.warning()) if text is not None]
+    for warning in not_printed(warnings):
+        console.print(f"warning: {warning}", highlight=False, markup=False, soft_wrap=True)
+        mark_printed(warning)
+    for violation in violations:  # a run may report one of them by itself
+        mark_printed(about_plugin(plugin.name, violation))
 
 
 def own_plugins(plan: Plan, directory: ResultDirectory) -> Iterator[tuple[PluginClass, dict[str, Any]]]:

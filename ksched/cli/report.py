@@ -9,6 +9,7 @@ import typer
 from rich.text import Text
 
 from ksched.cli.options import Verbose
+from ksched.common.plugin_warnings import any_printed
 from ksched.common.terminal import Console
 from ksched.errors import InputError, PluginError
 
@@ -75,7 +76,7 @@ def report(
     has_defaults = (
         baseline is None and published is None and figure_width is None and figures and not own and not verbose
     )
-    if has_defaults and is_cacheable(comparison.results.experiment):
+    if has_defaults and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed)
 
 
@@ -113,7 +114,8 @@ def report_if_changed(directory: Path, *, figures: bool | None = None, jobs: int
         page = write_report(directory, comparison=comparison, figures=has_figures if figures is None else figures)
     _print_page(page)
     _raise_failed_metrics(comparison)
-    if not verbose and is_cacheable(comparison.results.experiment):
+    # This summary leaves out the warnings that were printed before it, which a later command has to show.
+    if not verbose and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed)
 
 

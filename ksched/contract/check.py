@@ -34,6 +34,8 @@ from ksched.tables.factories import make_pod, make_table
 class PluginContractError(InputError):
     """A plugin breaks the contract; the message lists every violated clause."""
 
+    violations: tuple[str, ...] = ()
+
 
 @dataclass(frozen=True)
 class PluginCheck:
@@ -77,6 +79,7 @@ def plugin_warnings(checks: Sequence[PluginCheck], *, names: bool = True) -> lis
     return [
         *(f"in the clusters of this check {sentence}" for sentence in unknown),
         *(found for detect in WARNING_CHECKS if not subject.endless for found in detect(subject)),
+        *subject.run_warnings,
     ]
 
 
@@ -152,7 +155,9 @@ def raise_violations(checks: Sequence[PluginCheck]) -> None:
 
 def _error(subject: Subject, violations: list[tuple[PluginCheck, str]]) -> PluginContractError:
     lines = [f"{check.name}: {found}\n    rule: {check.rule}" for check, found in violations]
-    return PluginContractError(f"plugin {subject.found.name} breaks the plugin contract:\n  " + "\n  ".join(lines))
+    error = PluginContractError(f"plugin {subject.found.name} breaks the plugin contract:\n  " + "\n  ".join(lines))
+    error.violations = tuple(text for _, text in violations)
+    return error
 
 
 WarningCheck = Callable[[Subject], Iterator[str]]

@@ -25,7 +25,8 @@ from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.mistakes import wrong_answer
+from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
 from ksched.framework.protocols import has_method
 from ksched.framework.status import Status
 from ksched.tables import NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
@@ -57,6 +58,8 @@ class Subject:
         self.args = args
         self.endless = False
         """Whether a call timed out, after which the plugin must not be called again."""
+        self.run_warnings: list[str] = []
+        """The warnings of the simulation in which :func:`job_plans` has checked a job policy."""
         self._initial_state: dict[str, Any] | None = None
 
     def probe(self) -> Probe:
@@ -150,21 +153,21 @@ def answers(subject: Subject) -> Iterator[str]:
 def in_range(subject: Subject) -> Iterator[str]:
     """Scores of nodes with room for the pod are finite and within 0..100 after normalisation."""
     probe = subject.probe()
-    fractions, largest = False, 0.0
+    scores = ScoreRange()
     for scenario, table, pod in subject.questions():
         answer = subject.answer(probe, table, pod)
         if answer is None or not scenario.usable:
             continue
-        for score in (answer.raw or {}).values():
-            fractions, largest = fractions or 0 < score < 1, max(largest, score)
+        scores.add(np.array([score for score in (answer.raw or {}).values() if np.isfinite(score)]))
         passes = np.array([not (answer.filter or {}).get(name) for name in table.names().tolist()], dtype=np.bool_)
         try:
             probe.normalized(table, pod, np.flatnonzero(passes & fitting(table, pod)))
         except KschedError as error:
             yield _without_hint(error)
-    if fractions and largest <= 1 and not probe.has("normalize_score") and not hasattr(probe.plugin, "normalizer"):
-        place = line_of(type(probe.plugin), "score")
-        yield f"scores go from 0 to 1{place} and are cut to whole numbers, nearly all to 0; multiply by 100"
+    # Another narrow range may be due to these small clusters, so only a run warns of it.
+    is_unscaled_share = scores.is_share and final_score_method(probe.plugin) == "score"
+    if is_unscaled_share and (warning := scores.warning(type(probe.plugin), "score")):
+        yield warning
 
 
 def resource_names(subject: Subject) -> Iterator[str]:
@@ -384,7 +387,9 @@ def queueing(subject: Subject) -> Iterator[str]:
                     yield _without_hint(wrong_answer(probe.plugin, "pre_enqueue", got, "None or a Status", hint))
             if probe.has("queue_sort_key"):
                 keys.append(call_plugin(probe.plugin, "queue_sort_key", pod, number))
-                if call_plugin(probe.plugin, "queue_sort_key", pod, number) != keys[-1]:
+                if has_nan(keys[-1]):
+                    yield nan_rank_warning(type(probe.plugin), "queue_sort_key")
+                elif call_plugin(probe.plugin, "queue_sort_key", pod, number) != keys[-1]:
                     yield "queue_sort_key answers differently about the same pod"
         sorted(keys)
     except KschedError as error:
@@ -452,8 +457,9 @@ def job_plans(subject: Subject) -> Iterator[str]:
     from ksched.contract.job_policies import job_decisions  # it imports the whole simulator
 
     try:
-        with Watchdog() as watchdog:
+        with Watchdog() as watchdog, watching_plugins() as watch:
             first = job_decisions(subject.found, subject.args, watchdog.next)
+        subject.run_warnings = list(watch.nan_ranks.values())
         with _shifted_clocks():
             second = job_decisions(subject.found, subject.args)
     except KschedError as error:

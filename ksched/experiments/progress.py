@@ -9,6 +9,7 @@ from collections import deque
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from ksched.common.plugin_warnings import mark_printed, not_printed
 from ksched.common.terminal import Console
 from ksched.experiments.plan import Plan
 from ksched.experiments.runner import Watcher
@@ -75,10 +76,11 @@ class ConsoleWatcher(Watcher):
         self._pods_finished += self._fractions.pop(outcome.run_id, (0, 0))[1]
         self._finished += 1
         self._computed += outcome.status != "kept"
-        for warning in outcome.warnings if self._with_warnings else ():
+        for warning in not_printed(outcome.warnings) if self._with_warnings else ():
             kind = _LEADING_COUNTS.sub("", warning)  # replicates repeat a warning with other counts
             if kind not in self._warned:
                 self._warned.add(kind)
+                mark_printed(warning)
                 self.console.print(f"warning: {warning}", style="yellow", markup=False, highlight=False, soft_wrap=True)
         if outcome.status == "failed":
             self.console.print(f"run {outcome.run_id} failed: {outcome.message}", style="red", markup=False)

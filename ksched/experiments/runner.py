@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from ksched.experiments.executors import Executor
 from ksched.experiments.store import ResultStore
-from ksched.experiments.worker import Task, record_failure
+from ksched.experiments.worker import Task, kept_outcome, record_failure
 from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
 _POLL_S = 0.2
@@ -89,7 +89,7 @@ def _outcomes(
     for spec in specs:
         if store.state(spec.run_id) == "done":
             store.relabel(spec.run_id, spec.axes)
-            yield RunOutcome(spec.run_id, "kept")
+            yield kept_outcome(spec, store)
         else:
             waiting.add(spec)
     while waiting or running or elsewhere:

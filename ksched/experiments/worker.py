@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from ksched.common.plugin_warnings import is_about_plugin
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
 from ksched.experiments.store import Claimed, ResultStore, pretty_json
@@ -44,10 +45,16 @@ class Task:
         try:
             with store.claim(spec.run_id):
                 if store.state(spec.run_id) == "done":
-                    return RunOutcome(spec.run_id, "kept")
+                    return kept_outcome(spec, store)
                 return _run(spec, store, self.simulate, partial(on_progress, spec.run_id))
         except Claimed:
             return RunOutcome(spec.run_id, "busy")
+
+
+def kept_outcome(spec: RunSpec, store: ResultStore) -> RunOutcome:
+    """Return the outcome of a run that is reused, with its warnings about plugins: the mistakes are still there."""
+    warnings = store.facts(spec.run_id).get("warnings", ())
+    return RunOutcome(spec.run_id, "kept", warnings=tuple(filter(is_about_plugin, warnings)))
 
 
 def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:

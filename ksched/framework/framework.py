@@ -33,10 +33,11 @@ from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
 from ksched.framework.listers import Listers
+from ksched.framework.plugin_watch import observed_sort_key
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure
 from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_everywhere
-from ksched.framework.protocols import PostFilterResult, has_method
+from ksched.framework.protocols import PostFilterResult, has_method, is_shipped
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
@@ -105,11 +106,12 @@ class Framework(BindingCycle):
         self._searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
         self._check: NodeLocalCheck | None = None
         self._enqueuing: PluginsBySpec = Memo()
-        self.queue_sort_key: Callable[[PodView, int], Any] = partial(
-            call_plugin, self._at["queueSort"][0], "queue_sort_key"
-        )
+        sorter = self._at["queueSort"][0]
+        self.queue_sort_key: Callable[[PodView, int], Any] = partial(call_plugin, sorter, "queue_sort_key")
         """The active queue's key: smallest first."""
-        self.order_changes = bool(getattr(self._at["queueSort"][0], "order_changes", False))
+        if not is_shipped(sorter):
+            self.queue_sort_key = partial(observed_sort_key, sorter, self.queue_sort_key)
+        self.order_changes = bool(getattr(sorter, "order_changes", False))
         """Whether keys change while pods wait."""
 
     def _start_cache(self) -> None:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import difflib
 import inspect
 import sys
 import traceback
 import warnings
 from collections.abc import Iterator, Mapping
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
-from types import FunctionType, GeneratorType
+from types import CodeType, FunctionType, GeneratorType
 from typing import Any
 
 import numpy as np
@@ -22,6 +23,8 @@ from ksched.tables import NodeView, PodView
 
 _DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args"}
 """Attributes that a plugin may declare, keyed by :func:`_plain`."""
+_TYPO_SIMILARITY = 0.8
+"""That of "socre" and "score"."""
 _OWN = ("ksched.", "ksched_plugins.")
 
 
@@ -87,13 +90,28 @@ def _is_ignored_hook(cls: type, method: str) -> bool:
 
 def misspelt(cls: type) -> Iterator[str]:
     """Yield a suggestion for each unused method or attribute whose name looks like a misspelt hook."""
-    for written in _written(cls):
-        meant = _hook_like(written) or _DECLARED.get(_plain(written))
-        if meant is None or meant == written or hasattr(cls, meant) or _used_by(cls, written):
+    names = dict.fromkeys(_written(cls))
+    for written in names:
+        meant = _meant_hook(cls, written) or _DECLARED.get(_plain(written))
+        if meant is None or meant in names or _used_by(cls, written):
             continue
-        if meant not in hooks() or callable(getattr(cls, written)):
-            hint = definition(meant) if meant in hooks() else f"{meant} = ..."
-            yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
+        hint = definition(meant) if meant in hooks() else f"{meant} = ..."
+        yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
+
+
+def _meant_hook(cls: type, written: str) -> str | None:
+    """Return the hook that a method seems to be meant as. The less its name says so, the more its parameters must."""
+    method = inspect.getattr_static(cls, written)
+    if written in hooks() or not isinstance(method, FunctionType):
+        return None
+    parameters = tuple(inspect.signature(method).parameters)[1:]
+    if (hook := _hook_like(written)) is not None:
+        is_plural = written == f"{hook}s"  # "scores" and "filters" are ordinary names for helpers
+        return None if is_plural and len(parameters) != len(hooks()[hook]) else hook
+    alike = [hook for hook, expected in hooks().items() if parameters and expected == parameters]
+    # A longer name, such as "filter_by", has another word and not a typo.
+    alike = [hook for hook in alike if abs(len(hook) - len(written)) <= 1]
+    return next(iter(difflib.get_close_matches(written, alike, n=1, cutoff=_TYPO_SIMILARITY)), None)
 
 
 def meant_methods(cls: type) -> str | None:
@@ -122,8 +140,28 @@ def _plain(name: str) -> str:
 
 
 def _used_by(cls: type, name: str) -> bool:
-    functions = [value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, FunctionType)]
-    return any(name in function.__code__.co_names for function in functions if function.__name__ != name)
+    """Return whether another method or a property of the class mentions ``name``."""
+    for base in cls.__mro__:
+        for attribute, value in vars(base).items():
+            if attribute != name and (code := _code_of(value)) is not None and _mentions(code, name):
+                return True
+    return False
+
+
+def _code_of(attribute: Any) -> CodeType | None:
+    """Return the code of a method or property, inside any decorators."""
+    if isinstance(attribute, property):
+        attribute = attribute.fget
+    elif isinstance(attribute, cached_property):
+        attribute = attribute.func
+    if not inspect.isroutine(attribute):
+        return None
+    return getattr(inspect.unwrap(attribute), "__code__", None)
+
+
+def _mentions(code: CodeType, name: str) -> bool:
+    nested = (constant for constant in code.co_consts if isinstance(constant, CodeType))
+    return name in code.co_names or any(_mentions(inner, name) for inner in nested)
 
 
 def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | None:

@@ -12,6 +12,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+from ksched.common.plugin_warnings import is_about_plugin
 from ksched.errors import InputError
 from ksched.evaluation.run import checked_metrics
 from ksched.experiments.file import SEED, Experiment
@@ -49,6 +50,8 @@ class Judge:
 
     def __init__(self, problem: Problem) -> None:
         self._problem, self._inputs = problem, Inputs()
+        self._warnings: dict[str, None] = {}
+        """The warnings about the plugins of the policy that was last simulated."""
         self._workloads = Workloads(problem.folder, problem.data)
         keys = {name: value for name, value in self._keys_with("default", {}).items() if name != "metrics"}
         plan = self._plan(self._inputs.experiment(keys, CALLER))
@@ -74,8 +77,8 @@ class Judge:
         self._metric = known[self._names[0][0]]
         self._metrics = list({name: known[name] for name, _ in self._names}.values())
 
-    def measure_baseline(self) -> tuple[bytes, list[str]]:
-        """Return the baseline's pickled values and work, and what the import of the workloads inferred or changed."""
+    def measure_baseline(self) -> tuple[bytes, list[str], list[str]]:
+        """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
         plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
         self._values.add(self._simulate(plan, BASELINE))
@@ -88,7 +91,7 @@ class Judge:
                 "completing more can make it worse; remove the horizon, or maximize completed_jobs"
             )
         rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
-        return pickle.dumps((self._values.with_metrics([]), rules)), notes
+        return pickle.dumps((self._values.with_metrics([]), rules)), notes, list(self._warnings)
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -106,6 +109,7 @@ class Judge:
 
     def _simulate(self, plan: Plan, label: str) -> Grid:
         runs = []
+        self._warnings.clear()
         for planned in plan.runs:
             cells = [cell for cell in planned.cells if cell[SEED] in self._problem.seeds]
             if cells:
@@ -113,6 +117,7 @@ class Judge:
                     raise InputError("an external scheduler cannot be a candidate", hint="use ksched.evaluate")
                 # The plugins have just been hashed, so they need not be checked for changes.
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
+                self._warnings |= dict.fromkeys(filter(is_about_plugin, output.warnings))
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
         return Grid(results, {"policy": label})
@@ -142,7 +147,7 @@ class Judge:
         metrics = {name: fmean(each) for name, each in means.items()}
         value = metrics.get(".".join(self._names[0]).removesuffix("."), math.nan)
         charges = measured.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
-        return Outcome(value + fmean(charges.values()), None, metrics, values)
+        return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
 
     def _check_fairness(self, grid: Grid, measured: Values | None) -> None:
         """Raise InputError if the candidate did less work than the baseline, or did it under other rules."""

@@ -135,12 +135,21 @@ class Objective:
         )
         self.notes = self._workers.notes
         sys.stderr.writelines(f"trace: {note}\n" for note in self.notes)
+        self._warn(self._workers.warnings)
 
     def _set_up(self, problem: Problem) -> None:
         self._problem, self._id, self._workers = problem, uuid.uuid4().hex, Workers(problem)
         self._baseline = self._workers.baseline
         self.seeds = [int(seed) for seed in problem.seeds]
         self._held_out: Objective | None = None
+        self._warned: set[str] = set()
+
+    def _warn(self, warnings: Iterable[str]) -> None:
+        """Print each warning once: a search repeats a mistake in many candidates."""
+        for warning in warnings:
+            if warning not in self._warned:
+                self._warned.add(warning)
+                sys.stderr.write(f"warning: {warning}\n")
 
     @property
     def held_out(self) -> Objective:
@@ -203,7 +212,9 @@ class Objective:
         else:
             raise InputError(f"there is no executor {executor!r}", hint=f"use {PROCESSES} or dask://HOST:PORT")
         worst = math.inf if self.direction == "minimize" else -math.inf
-        return [Outcome(worst, one) if isinstance(one, str) else one for _, one in sorted(answers.items())]
+        outcomes = [Outcome(worst, one) if isinstance(one, str) else one for _, one in sorted(answers.items())]
+        self._warn(warning for outcome in outcomes for warning in outcome.warnings)
+        return outcomes
 
     def _answer(self, numbered: tuple[int, Candidate]) -> tuple[int, Outcome | str]:
         (answer,) = self._workers.answers([numbered], 1)

@@ -20,12 +20,14 @@ class Outcome:
         error: Why the candidate has the worst value, or None.
         metrics: The objective's metrics by name; empty after an error.
         values: The metric on each replicate, by seed, or by "workload/seed" if there are several workloads.
+        warnings: Likely mistakes in the candidate's plugins, such as a misspelt hook. Each is also printed once.
     """
 
     value: float
     error: str | None = None
     metrics: Mapping[str, float] = field(default_factory=dict)
     values: Mapping[str, float] = field(default_factory=dict)
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

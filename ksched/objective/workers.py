@@ -50,12 +50,13 @@ class Workers:
         rules = Rules(1 if problem.isolate else _MAX_SHARING, problem.memory_limit, _ENVIRONMENT)
         self._pool = Pool(partial(_prepare, problem), rules)
         self.notes: list[str] = []
+        self.warnings: list[str] = []
         if baseline is None:
             ((_, reply),) = self._pool.map([(0, _measure_baseline)], 1)
             if reply.error or reply.failure:
                 self.close()
                 raise reply.error or InputError(reply.failure.replace("candidate", "baseline"), where=CALLER)
-            baseline, self.notes = reply.value
+            baseline, self.notes, self.warnings = reply.value
         self.baseline: bytes = baseline
 
     def answers(self, candidates: Iterable[tuple[int, Candidate]], jobs: int) -> Iterator[tuple[int, Outcome | str]]:
@@ -85,7 +86,7 @@ def _prepare(problem: Problem) -> Prepared:
     return Prepared(Judge(problem), has_run_user_code())
 
 
-def _measure_baseline(judge: Judge, report: object) -> tuple[bytes, list[str]]:
+def _measure_baseline(judge: Judge, report: object) -> tuple[bytes, list[str], list[str]]:
     return judge.measure_baseline()
 
 

@@ -19,6 +19,7 @@ from ksched.framework.configure.plugin_state import fresh_plugins, restore_plugi
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
+from ksched.framework.plugin_watch import watching_plugins
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
@@ -132,11 +133,12 @@ def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
             framework.verify_node_local()
         if not simulation.recorder.keeps_decisions:
             scheduler.omit_explanations()
-    with ignoring_division_by_zero, noting_unknown_names() as unknown:
+    with ignoring_division_by_zero, noting_unknown_names() as unknown, watching_plugins(simulation.plugins()) as watch:
         simulation.run()
     warnings = simulation.warnings(unknown.values())
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
-    return replace(simulation.output(timing, close=True), warnings=warnings)
+    output = simulation.output(timing, close=True)
+    return replace(output, warnings=(*watch.warnings(output.tables["nodes"].num_rows), *warnings))
 
 
 class Simulation:
@@ -204,6 +206,12 @@ class Simulation:
         """Whether the replay's horizon has ended the run."""
         horizon = self._driver.options.get("horizon")
         return self.is_over and horizon is not None and self.cluster.kernel.now >= horizon
+
+    def plugins(self) -> Iterator[Any]:
+        """Yield the plugin instances of all schedulers and profiles."""
+        for scheduler in self.cluster.schedulers:
+            for framework in scheduler.frameworks.values():
+                yield from framework.plugins.values()
 
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""

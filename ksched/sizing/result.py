@@ -13,6 +13,7 @@ import pandas as pd
 
 from ksched.common import nouns
 from ksched.common.encoding import printable
+from ksched.common.plugin_warnings import is_about_plugin
 from ksched.report.charts.figure import PALETTE, Figure, csv_data
 from ksched.report.page.numbers import scale
 from ksched.sizing.targets import Point, Target
@@ -134,6 +135,8 @@ class Capacity:
         warnings = [note.removeprefix(WARNING) for note in self.notes if note.startswith(WARNING)]
         for policy, answer in self.answers.items():
             warnings += () if answer.value is None else self.points[policy][answer.value].warnings
+            for point in self.points[policy].values():  # a plugin's mistake may be why there is no answer
+                warnings += filter(is_about_plugin, point.warnings)
         lines += [f"! {text}" for text in dict.fromkeys(warnings)]
         present = next(iter(self.points.values())).get(self.given)
         lines += [f"With {self._amount(self.given)}: {present.model_match}"] if present and present.model_match else []

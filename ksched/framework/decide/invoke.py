@@ -12,6 +12,7 @@ import numpy.typing as npt
 from ksched.errors import KschedError, PluginError
 from ksched.framework.mistakes import line_of, plugin_error, wrong_answer
 from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.framework.plugin_watch import observe_scores
 from ksched.tables import NodeView, PodView
 
 Raw = npt.NDArray[Any]
@@ -72,6 +73,7 @@ def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
+    observe_scores(plugin, method, scores)
     return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
 
 

@@ -13,6 +13,7 @@ from rich.console import Console, Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count
+from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page import dump_warnings, summary, validity
@@ -54,10 +55,11 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     sentences, causes = re.split(r"(?<=\.) ", summary.finding(comparison)), list(map(Text, explanation(comparison)))
     blocks, warnings = list(_blocks(comparison, _MOST_POLICIES)), validity.warnings(comparison, with_notes=False)
     notes, marks = validity.import_notes(comparison), legends(comparison)
-    all_warnings = len(warnings)
+    all_warnings = len(not_printed(warnings))
     if dump_warnings.is_of_dumps(comparison):
         short = dump_warnings.short_texts(comparison)
         warnings, notes = validity.warnings(comparison, with_notes=False, short=short), []
+    warnings = not_printed(warnings)
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
     header = ["", "value", "typical change [95% CI]" if is_typical else "change"]
     header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 else [""]

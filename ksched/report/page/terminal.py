@@ -10,6 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ksched import features
+from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
 from ksched.report.page import summary, validity
@@ -66,7 +67,7 @@ def comparison_table(
     """
     parts: list[RenderableType] = [Text(summary.finding(comparison), style="bold")]
     parts += map(Text, explanation(comparison))
-    parts += [Text(f"! {text}", style="yellow") for text in validity.warnings(comparison)]
+    parts += [Text(f"! {text}", style="yellow") for text in not_printed(validity.warnings(comparison))]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
     parts += ["", *map(Text, describe_workloads(comparison)), "", _job_table(comparison), "", *_policies(comparison)]

@@ -8,6 +8,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.plugin_watch import observe_rank
 from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, IntArray
@@ -93,7 +94,9 @@ class JobOrder:
             rank: Any = self.rank(jobs.pod(row), self._run_times(jobs).item(row))
             if isinstance(rank, tuple | list | str):  # sortable, but does not fit in a column
                 keys = [self.rank(jobs.pod(each), ran_s) for each, ran_s in enumerate(self._run_times(jobs).tolist())]
+                observe_rank(self, "rank", keys)
                 return np.unique(np.fromiter(keys, dtype=object), return_inverse=True)[1]
+            observe_rank(self, "rank", rank)
             ranks[row], ranked_at[row] = float(rank), self._run_times(jobs)[row]
         return ranks
 

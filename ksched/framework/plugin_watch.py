@@ -1,0 +1,145 @@
+"""Find likely mistakes in the results that a user's plugins return during a run, without further calls."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import numpy as np
+
+from ksched.common.plugin_warnings import about_plugin
+from ksched.framework.mistakes import line_of, misspelt
+from ksched.framework.protocols import is_shipped
+from ksched.tables import PodView
+from ksched.tables.arrays import AnyArray
+
+
+class ScoreRange:
+    """The range of the scores that one method has returned.
+
+    It spans all calls, because the cache may ask for one node at a time.
+    """
+
+    def __init__(self) -> None:
+        self._lowest = math.inf
+        self._highest = -math.inf
+        self._has_fractions = False
+        self.is_wide = False
+        """Whether the scores differ as whole numbers too. Further ones cannot change that."""
+
+    def add(self, scores: AnyArray) -> None:
+        """Extend the range by the scores of one call."""
+        if not len(scores):
+            return
+        self._lowest = min(self._lowest, scores.item(scores.argmin()))
+        self._highest = max(self._highest, scores.item(scores.argmax()))
+        # A share from 0 to 1 may reach 1, which does not make its other values count.
+        self.is_wide = not self.is_share and self._lowest // 1 != self._highest // 1
+        if not self._has_fractions and self._lowest != self._highest:
+            self._has_fractions = bool(self._lowest % 1 or self._highest % 1 or np.count_nonzero(scores % 1))
+
+    @property
+    def is_share(self) -> bool:
+        """Whether no score is above 1."""
+        return self._highest <= 1
+
+    def warning(self, cls: type, method: str) -> str | None:
+        """Describe scores whose differences are lost when they are cut to whole numbers."""
+        if self.is_wide or not self._has_fractions or math.isclose(self._lowest, self._highest):
+            return None
+        place = line_of(cls, method)
+        if self.is_share:
+            return f"scores go from 0 to 1{place} and are cut to whole numbers, nearly all to 0; multiply by 100"
+        return (
+            f"scores{place} are cut to whole numbers, all to {int(self._lowest)}; spread them from 0 to 100, or "
+            "declare normalizer = MinMaxNormalizer()"
+        )
+
+
+class PluginWatch:
+    """What has been observed of the plugins that ksched does not ship."""
+
+    def __init__(self, plugins: Iterable[Any]) -> None:
+        self._classes: dict[str, type] = {}
+        self.narrow_scores: dict[tuple[str, str], ScoreRange] = {}
+        """By plugin and method. A range is dropped once it is wide, so a correct plugin costs one lookup per call."""
+        self.nan_ranks: dict[str, str] = {}
+        """The warning for each plugin that has ranked a job or pod as NaN."""
+        for plugin in plugins:
+            if is_shipped(plugin):
+                continue
+            self._classes[plugin.name] = plugin if isinstance(plugin, type) else type(plugin)
+            if (method := final_score_method(plugin)) is not None:
+                self.narrow_scores[plugin.name, method] = ScoreRange()
+
+    def warnings(self, nodes: int) -> Iterator[str]:
+        """Yield the warnings of a run on this number of ``nodes``."""
+        for name, cls in self._classes.items():
+            for text in misspelt(cls):
+                yield about_plugin(name, text)
+        for (name, method), scores in self.narrow_scores.items():
+            # On a single node, no score decides anything.
+            if nodes != 1 and (warning := scores.warning(self._classes[name], method)):
+                yield about_plugin(name, warning)
+        for name, text in sorted(self.nan_ranks.items()):
+            yield about_plugin(name, text)
+
+
+_watch: PluginWatch | None = None
+
+
+@contextmanager
+def watching_plugins(plugins: Iterable[Any] = ()) -> Iterator[PluginWatch]:
+    """Observe the scores of ``plugins`` (instances or classes), and all ranks."""
+    global _watch
+    outer = _watch
+    _watch = PluginWatch(plugins)
+    try:
+        yield _watch
+    finally:
+        _watch = outer
+
+
+def final_score_method(plugin: Any) -> str | None:
+    """Name the method whose results are cut to whole numbers; None if a declared normaliser scales them first."""
+    if getattr(plugin, "normalizer", None) is not None:
+        return None
+    return "normalize_score" if hasattr(plugin, "normalize_score") else "score"
+
+
+def observe_scores(plugin: Any, method: str, scores: AnyArray) -> None:
+    """Record the scores that a method returned."""
+    if _watch is None or not _watch.narrow_scores:
+        return
+    seen = _watch.narrow_scores.get((plugin.name, method))
+    if seen is not None:
+        seen.add(scores)
+        if seen.is_wide:
+            del _watch.narrow_scores[plugin.name, method]
+
+
+def observe_rank(plugin: Any, method: str, rank: object) -> None:
+    """Record the sort key that a method returned."""
+    if _watch is not None and has_nan(rank) and plugin.name not in _watch.nan_ranks:
+        _watch.nan_ranks[plugin.name] = nan_rank_warning(type(plugin), method)
+
+
+def observed_sort_key(plugin: Any, sort_key: Callable[[PodView, int], Any], pod: PodView, queued_at: int) -> Any:
+    """Return a pod's key in the scheduling queue, and record it."""
+    key = sort_key(pod, queued_at)
+    observe_rank(plugin, "queue_sort_key", key)
+    return key
+
+
+def has_nan(rank: object) -> bool:
+    """Return whether a sort key is NaN or contains one."""
+    if isinstance(rank, (tuple, list)):
+        return any(map(has_nan, rank))
+    return isinstance(rank, (float, np.floating)) and math.isnan(rank)
+
+
+def nan_rank_warning(cls: type, method: str) -> str:
+    """Describe a sort key that is NaN."""
+    return f"{method}{line_of(cls, method)} returned NaN, which cannot be ordered; use math.inf to come last"
