@@ -14,7 +14,7 @@ import pandas as pd
 import ksched
 
 POLICIES = {"default": {}, "best-fit": {"score": {"BestFit": 1}}}
-REPLAYS = {"kubectl": [{}, {"mode": "timestamp"}], "audit-log": [{}, {"expand": "pods"}]}
+REPLAYS = {"kubectl": [{}, {"mode": "timestamp"}], "audit-log": [{}, {"expand": "pods"}], "recording": [{}]}
 """The replay options of each trace, beginning with its defaults."""
 COLUMNS = ["pod", "job", "node", "outcome", "t_create_us", "t_scheduled_us", "t_finished_us", "t_deleted_us"]
 

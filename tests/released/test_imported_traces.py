@@ -15,6 +15,7 @@ HASHES = {
     "0.4.0/imported/audit-log": "07332d77e8a07a5b1835e23be5a5e08aa776091c8180af579924daa2342cb749",
     "0.5.0/imported/kubectl": "8f90ee0f3d925499afab231f5c89fbbe4ead7ae2232633ef50b70d60fe162537",
     "0.5.0/imported/audit-log": "3bd258b269e6025391e29ada9db541325a2025097411649430d76ea0ac89e124",
+    "0.5.0/imported/recording": "e82e5ca29f0a97e9f14063c933d3a7bce1fc4e72f3f57aca8a933802933e727f",
 }
 
 pytestmark = pytest.mark.parametrize("name", HASHES)

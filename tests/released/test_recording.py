@@ -1,0 +1,26 @@
+"""A file that a release's ``ksched record`` wrote is still imported whole."""
+
+from pathlib import Path
+
+import pytest
+
+import ksched
+from tests.released.imported_traces import placements
+
+FOLDER = Path(__file__).parent / "0.5.0" / "imported"
+COLUMNS = {
+    "nodes": ["name", "cpu_milli", "memory_b", "labels", "t_add", "t_remove"],
+    "pods": ["name", "cpu_milli", "node_id", "t_submit", "t_start", "t_end", "end_state"],
+}
+
+
+@pytest.mark.slow
+def test_a_stored_recording_is_imported_and_replayed_as_it_was(tmp_path):
+    then = ksched.load_trace(FOLDER / "recording")
+    now = ksched.load_trace("recording", data=FOLDER / "recording.jsonl")
+    for table, columns in COLUMNS.items():
+        assert now.table(table).select(columns).to_pylist() == then.table(table).select(columns).to_pylist()
+    assert any("gap" in note for note in now.notes)
+    ksched.traces.write_trace(now, tmp_path / "recording")
+    replayed = placements(tmp_path / "recording", tmp_path)
+    assert replayed.splitlines() == (FOLDER / "recording.csv").read_text().splitlines()

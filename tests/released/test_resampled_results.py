@@ -1,0 +1,53 @@
+"""A result over draws resampled from a recorded trace opens whole. Its verdicts are not part of the promise."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.inspection.reopen import find_run
+from ksched.traces.edit import TraceEdits, edit_trace
+from tests.released.test_inspection import command
+
+FOLDER = Path(__file__).parent / "0.5.0" / "resampled"
+RESULTS = FOLDER / "results"
+
+pytestmark = pytest.mark.slow
+
+
+def run_of(policy, draw):
+    return find_run(RESULTS, axes={"policy": policy, "seed": str(draw)})
+
+
+def test_the_report_has_every_run_with_the_figures_it_had(tmp_path):
+    results = shutil.copytree(RESULTS, tmp_path / "results")
+    assert "shortest-first" in command("report", results)
+    assert "<svg" in (results / "report" / "index.html").read_text("utf-8")
+    keys = ["run_id", "metric", "part"]
+    then = pd.read_csv(FOLDER / "per_run.csv", dtype=dict.fromkeys(keys, "str"))
+    now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
+    both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
+    assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
+    assert ksched.results(results)["status"].tolist() == ["done"] * 18
+
+
+def test_each_draw_keeps_its_workload():
+    trace = ksched.load_trace(FOLDER / "trace")
+    drawn = {edit_trace(trace, TraceEdits(draw=draw)).content_hash for draw in range(1, 9)}
+    runs = [json.loads(path.read_text()) for path in RESULTS.glob("runs/*/run.json")]
+    assert {run["trace"]["content_hash"] for run in runs} == drawn | {trace.content_hash}
+
+
+def test_explain_life_and_diff_simulate_a_draw_again():
+    """The runs have no table of decisions, so the answers need the same workload as then."""
+    run = run_of("shortest-first", 3)
+    pod = max(run.rows("pods"), key=lambda row: row["t_scheduled_us"] - row["t_create_us"])
+    assert pod["t_scheduled_us"] > pod["t_create_us"]
+    explained = json.loads(command("explain", run.folder, "--pod", pod["pod"], "-o", "json"))
+    assert explained["node"] == pod["node"]
+    lived = json.loads(command("life", run.folder, "--pod", pod["pod"], "-o", "json"))
+    assert {pod["t_create_us"], pod["t_scheduled_us"]} <= {event["t_us"] for event in lived["events"]}
+    assert ksched.diff(run_of("default", 3).folder, run.folder).differing > 0
