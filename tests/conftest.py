@@ -1,4 +1,4 @@
-"""The markers ``needs``, ``sample`` and ``release``.
+"""The markers ``needs``, ``sample`` and ``release``, and the isolation of downloads.
 
 Tests skip if a program that they need is not on PATH, or fail if KSCHED_REQUIRE_PROGRAMS is set.
 """
@@ -6,7 +6,9 @@ Tests skip if a program that they need is not on PATH, or fail if KSCHED_REQUIRE
 import gc
 import os
 import shutil
+import socket
 import sys
+import tempfile
 from collections import defaultdict
 
 import pytest
@@ -23,12 +25,28 @@ CONDA_PACKAGES = {
 collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] if sys.platform == "win32" else []
 
 
-def pytest_configure():
+def pytest_configure(config):
     # As in ksched's command line. By default, the collector would keep scanning all imported modules and tests.
     gc.set_threshold(100_000)
     # Container images often set this. Every worker and every ksched that a test starts would compile all it imports.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     sys.dont_write_bytecode = False
+    if not hasattr(config, "workerinput"):  # the workers of xdist inherit the environment
+        isolate_downloads(config)
+
+
+def isolate_downloads(config):
+    """Keep all tests, and the programs that they start, from the public mirror and from the developer's cache."""
+    # A port that is bound but not listening refuses connections, and no other program can take it.
+    closed_port = socket.socket()
+    closed_port.bind(("127.0.0.1", 0))
+    config.add_cleanup(closed_port.close)
+    os.environ["KSCHED_TRACE_MIRROR"] = f"http://127.0.0.1:{closed_port.getsockname()[1]}"
+    direct_hosts = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
+    os.environ["no_proxy"] = f"127.0.0.1,{direct_hosts}".rstrip(",")
+    cache = tempfile.TemporaryDirectory(prefix="ksched-cache-", ignore_cleanup_errors=True)
+    config.add_cleanup(cache.cleanup)
+    os.environ["KSCHED_CACHE"] = cache.name
 
 
 @pytest.hookimpl(tryfirst=True)

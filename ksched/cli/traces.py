@@ -1,4 +1,4 @@
-"""``ksched traces``: list, inspect, validate, import, edit, convert, fit and generate workload traces."""
+"""``ksched traces``: list, fetch, inspect, validate, import, edit, convert, fit and generate workload traces."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
+    from ksched.traces.data_sets import DataSet
     from ksched.traces.schema import Manifest
     from ksched.traces.trace import Trace
 
@@ -281,6 +282,44 @@ def shown(value: float) -> str:
     return f"{value:,.0f}" if abs(value) >= 100 or value == int(value) else f"{value:.3g}"
 
 
+@app.command()
+def fetch(
+    name: Annotated[
+        str, typer.Argument(metavar="NAME", help="philly, openb, kth, alibaba-dlrm-2025, or a named workload.")
+    ],
+) -> None:
+    """Download a public trace into the cache, and show its licence and citation.
+
+    The cache is $KSCHED_CACHE (default: ~/.cache/ksched). $KSCHED_TRACE_MIRROR replaces GitHub as the server.
+    """
+    from ksched.traces import downloads, load_trace
+
+    data_set = _data_set_named(name)
+    folder = downloads.fetch(data_set)
+    trace = load_trace(data_set.trace_name, data=folder)
+    console = Console(soft_wrap=True, highlight=False)
+    console.print(f"{folder}: {contents(trace)}")
+    console.print(downloads.terms_of_use(trace.manifest))
+    console.print(f"next: ksched traces info {data_set.trace_name}")
+
+
+def _data_set_named(name: str) -> DataSet:
+    """Find a download by its own name, or by that of its trace or named workload."""
+    from ksched.traces.data_sets import DATA_SETS, data_set_of, source_hint
+    from ksched.traces.named_workloads import NAMED_WORKLOADS
+
+    if name in NAMED_WORKLOADS:
+        return NAMED_WORKLOADS[name].data_set
+    format_name, _, variant = name.partition(":")
+    data_set = DATA_SETS.get(name.lower()) or data_set_of(format_name, variant)
+    if data_set is not None:
+        return data_set
+    hint = f"it can download {', '.join(DATA_SETS)}"
+    if source_hint(format_name):
+        hint = f"get the files, and give their folder with --data DIR or $KSCHED_DATA\n  {source_hint(format_name)}"
+    raise InputError("ksched cannot download this trace", where=name, hint=hint)
+
+
 @app.command("list")
 def list_traces(
     data: RawData = None,
@@ -288,22 +327,27 @@ def list_traces(
         bool, typer.Option("--formats", help="List the supported formats and the files they need.")
     ] = False,
 ) -> None:
-    """List the built-in traces, and the public ones in the data folder."""
+    """List the built-in traces, the named workloads, and the public traces in the data folder or the cache."""
     from ksched.traces import available_traces
+    from ksched.traces.named_workloads import NAMED_WORKLOADS
     from ksched.traces.sources import data_folder
 
     if formats:
         _list_formats()
         return
-    console, folder = Console(highlight=False), None
+    console = Console(highlight=False)
+    last_heading = ""
     sources = available_traces(data)
     if data is not None and not data_folder(data).exists():
         raise InputError("there is no such folder", where=str(data))
     width = min(max((len(source.name) for source in sources), default=0), NAME_WIDTH)
     for source in sources:
-        if source.where.parent != folder:
-            folder = source.where.parent
-            console.print(Text(f"{folder}:", style="dim"), soft_wrap=True)
+        heading = str(source.where.parent)
+        if source.name in NAMED_WORKLOADS and source.description == NAMED_WORKLOADS[source.name].description:
+            heading = "named workloads, which download missing files on first use"
+        if heading != last_heading:
+            last_heading = heading
+            console.print(Text(f"{heading}:", style="dim"), soft_wrap=True)
         line = Text.assemble("  ", (source.name.ljust(width), "bold"), "  ", source.description)
         console.print(line, no_wrap=True, overflow="ellipsis", soft_wrap=not console.is_terminal)
     if not any(":" in source.name for source in sources):
@@ -338,6 +382,7 @@ def info(trace: TraceName, data: RawData = None) -> None:
         "source": manifest.source,
         "licence": manifest.licence,
         "cite": manifest.citation,
+        "edits": "\n".join(manifest.edits) or None,
         "content hash": loaded.content_hash,
         "rows": ", ".join(f"{name} {part.num_rows:,}" for name, part in loaded.tables().items()),
         "nodes": f"{loaded.nodes['count'].to_numpy().sum():,}",

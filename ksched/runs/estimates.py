@@ -11,6 +11,7 @@ from pydantic import Field, model_validator
 from ksched.common import randomness
 from ksched.common.options import Options
 from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.pod_metadata import seconds_text
 from ksched.traces.pod_templates import with_pods
 from ksched.traces.replay import Arrival, Replay
@@ -60,6 +61,11 @@ class Estimates(Options):
         if self.spread > 1:
             noise *= self.spread ** _NORMAL.inv_cdf(min(normal, 1 - 2**-53))
         return seconds * self.factor * noise
+
+
+def default_estimates(trace: Trace) -> Estimates | None:
+    """Return the estimates of a timestamp replay that sets none: a named workload brings its own."""
+    return Estimates(source="requested") if is_named_workload(trace) else None
 
 
 def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int) -> Replay:

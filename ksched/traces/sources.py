@@ -1,8 +1,9 @@
-"""Find traces by directory, by shipped name, or in the raw files of a public data set."""
+"""Find traces by directory, by name, or in the raw files of a public data set."""
 
 from __future__ import annotations
 
 import os
+import sys
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
@@ -11,8 +12,11 @@ from pathlib import Path
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
+from ksched.traces.data_sets import DATA_SETS, data_set_of, source_hint
+from ksched.traces.downloads import cache_folder, fetch, missing_files, terms_of_use
 from ksched.traces.formats import TraceFormat, format_names, trace_format
 from ksched.traces.known_files import is_cluster_dump, refuse_known_file
+from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload, build_workload
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
@@ -38,8 +42,9 @@ def load_trace(
     Args:
         source: A trace directory, a dump of a Kubernetes cluster, a name from :func:`available_traces`, or
             FORMAT:NAME for a public trace, such as ``swf:KTH-SP2-1996-2.1-cln``.
-            FORMAT alone suffices if it has one trace.
-        data: The folder of public traces (default: $KSCHED_DATA).
+            FORMAT alone suffices if it has one trace. A named workload such as ``philly-busy`` downloads
+            its files if they are neither in ``data`` nor in the cache.
+        data: The folder of public traces (default: $KSCHED_DATA). It precedes the cache of downloads.
         initial: For ``audit-log``, a snapshot with the objects that are older than the log.
 
     Returns:
@@ -67,12 +72,15 @@ def load_trace(
     if colon and name in format_names():
         return read_format(name, variant, data)
     path = Path(source)
-    if path.is_dir():
+    # A folder of results may have the name of the workload that they are about.
+    if path.is_dir() and (text not in NAMED_WORKLOADS or (path / MANIFEST).is_file()):
         return read_trace(path)
     if path.name == text and text not in (".", ".."):
         for folder in trace_folders():
             if (folder / text / MANIFEST).is_file():
                 return read_trace(folder / text)
+    if text in NAMED_WORKLOADS:
+        return _load_workload(NAMED_WORKLOADS[text], data)
     if text in format_names():
         return read_format(text, "", data)
     if is_cluster_dump(path):
@@ -80,6 +88,8 @@ def load_trace(
     if path.is_file():
         refuse_known_file(path, "trace")
         raise InputError("this is a file; a trace is a directory", where=text, hint=OWN_FILES)
+    if text in DATA_SETS:
+        return load_trace(DATA_SETS[text].trace_name, data=data)
     known = [s.name for s in available_traces(data)]
     if path.name != text:
         named = f"there is a trace of that name: write name: {path.name}" if path.name in known else _beside(path)
@@ -94,6 +104,31 @@ def _read_dump(path: Path, digest: str) -> Trace:
     return read_format("kubectl", "", path)
 
 
+def _load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
+    """Build a named workload from the user's files, or else from the cache, downloading what that lacks."""
+    if data is not None and not data.exists():
+        raise InputError("there is no such folder", where=str(data))
+    data_set = workload.data_set
+    reader = trace_format(data_set.format)
+    folder = _given_folder(data)
+    is_first_use = False
+    if folder is None or data_set.variant not in reader.variants(folder):
+        is_first_use = bool(missing_files(data_set))
+        folder = fetch(data_set)
+    digest = file_sha256(reader.variants(folder)[data_set.variant])
+    built = _built_workload(workload, folder, digest)
+    if is_first_use:
+        sys.stderr.write(terms_of_use(built.manifest) + "\n")
+    # Tables are immutable, but a caller may replace the manifest of its trace.
+    return Trace(built.manifest, built.where, built.table)
+
+
+@lru_cache(maxsize=len(NAMED_WORKLOADS))
+def _built_workload(workload: NamedWorkload, folder: Path, digest: str) -> Trace:
+    """Read and edit a public trace once per process, not once per draw. ``digest`` only keys the cache."""
+    return build_workload(workload, load_trace(workload.source, data=folder))
+
+
 def read_format(name: str, variant: str = "", data: Path | None = None, initial: Path | None = None) -> Trace:
     """Read one trace of a public format. An empty ``variant`` selects the only one."""
     if initial is None:
@@ -104,7 +139,7 @@ def read_format(name: str, variant: str = "", data: Path | None = None, initial:
         reader = audit_format(initial)
     else:
         raise InputError("only audit-log takes an initial snapshot", where=str(initial), hint="leave it out")
-    folder = data_folder(data, name)
+    folder = _fetched_folder(reader, variant, data) or data_folder(data, name)
     if folder.is_file():
         refuse_known_file(folder, name)
     if not variant:
@@ -115,7 +150,33 @@ def read_format(name: str, variant: str = "", data: Path | None = None, initial:
             listed = ", ".join(there[:12]) + (" ..." if len(there) > 12 else "")
             raise InputError(f"there are several traces of {name}", hint=f"write {name}:NAME with one of: {listed}")
         variant = there[0]
-    return reader.read(folder, variant)
+    try:
+        return reader.read(folder, variant)
+    except InputError as error:
+        if not source_hint(name) or folder.is_file() or variant.partition("@")[0] in reader.variants(folder):
+            raise
+        raise InputError(error.message, where=error.where, hint=_with_source(error.hint, name)) from None
+
+
+def _fetched_folder(reader: TraceFormat, variant: str, data: Path | None) -> Path | None:
+    """Return the cache's folder with a trace, unless the user's own files come first."""
+    data_set = data_set_of(reader.name, variant)
+    if data_set is None or missing_files(data_set):
+        return None
+    # FORMAT with --data means whatever trace is there, and a mistyped folder must not pass unnoticed.
+    if data is not None and not (variant and data.is_dir()):
+        return None
+    folder = _given_folder(data)
+    if folder is not None:
+        own_variants = reader.variants(folder)
+        if data_set.variant in own_variants or (own_variants and not variant):
+            return None
+    return cache_folder(data_set)
+
+
+def _with_source(hint: str | None, name: str) -> str | None:
+    """Add a line to a hint that says where to get the files of a public format."""
+    return "\n  ".join(filter(None, [hint, source_hint(name)])) or None
 
 
 def _nothing_found(reader: TraceFormat, folder: Path) -> InputError:
@@ -128,7 +189,7 @@ def _nothing_found(reader: TraceFormat, folder: Path) -> InputError:
         hint += " in it, its subfolders or those of traces/"
     if packed:
         hint += f"; unpack {sorted(packed)[0]} first if it holds them"
-    return InputError(f"there are no files of {reader.name}", where=str(folder), hint=hint)
+    return InputError(f"there are no files of {reader.name}", where=str(folder), hint=_with_source(hint, reader.name))
 
 
 def _beside(path: Path) -> str | None:
@@ -139,6 +200,8 @@ def _beside(path: Path) -> str | None:
 
 def available_traces(data: Path | None = None) -> list[TraceSource]:
     """List the traces that can be loaded by name. Of two with the same name, the first is kept.
+
+    Nothing is downloaded. The path of a named workload is the folder of the cache that its files would go to.
 
     Args:
         data: The folder of public traces (default: $KSCHED_DATA, if set).
@@ -159,13 +222,19 @@ def available_traces(data: Path | None = None) -> list[TraceSource]:
             name = path.parent.name
             if name not in found:
                 found[name] = TraceSource(name, read_manifest(path.parent).source, path.parent)
-    if data is not None or os.environ.get(DATA_VARIABLE):
+    for name, workload in NAMED_WORKLOADS.items():
+        found.setdefault(name, TraceSource(name, workload.description, cache_folder(workload.data_set)))
+    if _given_folder(data) is not None:
         for name in format_names():
             with suppress(InputError):  # an installed reader that cannot be loaded hides no other trace
                 reader = trace_format(name)
                 title = reader.title if reader.verified else f"{reader.title} (unverified)"
                 for variant, path in reader.variants(data_folder(data)).items():
                     found[f"{name}:{variant}"] = TraceSource(f"{name}:{variant}", title, path)
+    for data_set in DATA_SETS.values():
+        name = data_set.trace_name
+        if name not in found and not missing_files(data_set):
+            found[name] = TraceSource(name, trace_format(data_set.format).title, cache_folder(data_set))
     return list(found.values())
 
 
@@ -181,13 +250,14 @@ def trace_folders() -> list[Path]:
 
 def data_folder(data: Path | None, name: str | None = None) -> Path:
     """Return ``data`` or else $KSCHED_DATA. Raise InputError if neither is set."""
-    if data is not None:
-        return data
-    value = os.environ.get(DATA_VARIABLE)
-    if not value:
-        raise InputError(
-            "the raw files of this trace are not part of ksched",
-            where=name,
-            hint=f"give their folder with --data DIR or ${DATA_VARIABLE}",
-        )
-    return Path(value)
+    folder = _given_folder(data)
+    if folder is None:
+        hint = _with_source(f"give their folder with --data DIR or ${DATA_VARIABLE}", name or "")
+        raise InputError("the raw files of this trace are not part of ksched", where=name, hint=hint)
+    return folder
+
+
+def _given_folder(data: Path | None) -> Path | None:
+    if data is None and os.environ.get(DATA_VARIABLE):
+        return Path(os.environ[DATA_VARIABLE])
+    return data

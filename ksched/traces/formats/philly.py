@@ -30,6 +30,8 @@ MACHINES = {"": "cluster_machine_list", "revised": "revised_machine_list"}
 POLLUX = {"timestamp": TEXT, "duration": NUMBER, "num_gpus": NUMBER, "cluster": TEXT}
 KEYS = {"jobid", "status", "vc", "user", "submitted_time", "attempts"}
 GPUS_PER_NODE = 8
+PAPER = "Jeon et al., Analysis of Large-Scale Multi-Tenant GPU Clusters for DNN Training Workloads, USENIX ATC 2019"
+CITATIONS = {"jobs": PAPER, "pollux": f"{PAPER}; for the selection of jobs, Qiao et al., Pollux, OSDI 2021"}
 VARIANTS = fixed_files(jobs="cluster_job_log*", pollux="philly_jobs_pollux.csv*")
 
 
@@ -52,8 +54,7 @@ def read(path: Path, variant: str) -> Trace:
         manifest={
             "source": "Microsoft Philly traces 2017",
             "licence": "CC BY 4.0",
-            "citation": "Jeon et al., Analysis of Large-Scale Multi-Tenant GPU Clusters for DNN Training Workloads, "
-            "USENIX ATC 2019",
+            "citation": CITATIONS[name],
             "drops": drops,
             "changes": changes,
             **provenance(__name__, path),

@@ -1,0 +1,170 @@
+"""Download the pinned files of a public data set into the user's cache, with Pooch."""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+import shutil
+import tempfile
+import threading
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import BinaryIO
+
+from ksched.common.files import file_sha256, replacing
+from ksched.common.user_cache import cache_directory
+from ksched.errors import InputError
+from ksched.traces.data_sets import DataSet, PinnedFile
+from ksched.traces.schema import Manifest
+
+MIRROR_VARIABLE = "KSCHED_TRACE_MIRROR"
+DEFAULT_MIRROR = "https://raw.githubusercontent.com"
+TIMEOUT_S = 20
+"""How long a server may be silent."""
+_CHUNK_BYTES = 1 << 16
+_one_thread = threading.Lock()
+"""Processes need no lock: each renames its own verified copy into place. Threads would share its temporary name."""
+
+
+def cache_folder(data_set: DataSet) -> Path:
+    """Return the folder of a data set in the user's cache."""
+    return cache_directory() / "traces" / data_set.name
+
+
+def missing_files(data_set: DataSet) -> list[PinnedFile]:
+    """List the files that the cache lacks, or has with other contents."""
+    return [file for file in data_set.files if not _is_intact(cache_folder(data_set) / file.name, file)]
+
+
+def terms_of_use(manifest: Manifest) -> str:
+    """State a trace's licence and citation, a line each."""
+    return f"licence: {manifest.licence}\ncite: {manifest.citation}"
+
+
+def fetch(data_set: DataSet) -> Path:
+    """Download the missing files of a data set, reporting on standard error, and return its folder.
+
+    No file enters the cache until all have their checksums, so a failure or an interruption leaves it as it was.
+
+    Raises:
+        InputError: A download fails or has other contents, or the cache cannot be written.
+    """
+    folder = cache_folder(data_set)
+    with _one_thread:
+        files = missing_files(data_set)
+        if files:
+            with tempfile.TemporaryDirectory(prefix="ksched-download-") as staging:
+                _download_all(data_set, files, Path(staging))
+                _store(files, Path(staging), folder)
+    return folder
+
+
+def _is_intact(path: Path, file: PinnedFile) -> bool:
+    try:
+        return file_sha256(path) == file.sha256
+    except OSError:
+        return False
+
+
+def _mirror() -> str:
+    mirror = os.environ.get(MIRROR_VARIABLE) or DEFAULT_MIRROR
+    if not re.match(r"https?://[^/]", mirror):
+        raise InputError(
+            "expected an address that starts with http:// or https://",
+            where=f"${MIRROR_VARIABLE}",
+            hint="give a folder of raw files with --data DIR or $KSCHED_DATA",
+        )
+    return mirror.rstrip("/")
+
+
+def _download_all(data_set: DataSet, files: list[PinnedFile], staging: Path) -> None:
+    # Every run imports this module, and few download.
+    from rich.progress import BarColumn, DownloadColumn, Progress
+
+    from ksched.common.terminal import Console
+
+    mirror = _mirror()
+    printable_mirror = re.sub(r"//[^/]*@", "//", mirror)  # without a password
+    folder = cache_folder(data_set)
+    size = sum(file.size for file in files)
+    console = Console(stderr=True, highlight=False, soft_wrap=True)
+    console.print(f"downloading {data_set.name} ({size / 1e6:.1f} MB) from {printable_mirror} to {folder}")
+    # A thread that refreshes the bar would keep the pool from forking its workers.
+    with Progress(BarColumn(), DownloadColumn(), console=console, auto_refresh=False, transient=True) as progress:
+        update = partial(progress.update, progress.add_task(data_set.name, total=size), refresh=True)
+        for file in files:
+            try:
+                _download(f"{mirror}/{file.location}", file, staging, lambda count: update(advance=count))
+            except (OSError, ValueError) as error:
+                hint = _manual_steps(files, printable_mirror, folder)
+                raise InputError(f"cannot download {file.name}: {_reason(error)}", hint=hint) from None
+
+
+def _download(address: str, file: PinnedFile, staging: Path, advance: Callable[[int], None]) -> None:
+    """Download one file. Raise OSError if the transfer fails, and ValueError if the contents are wrong."""
+    import pooch
+
+    def transfer(url: str, temporary: str, registry: object) -> None:
+        downloader = pooch.HTTPDownloader(chunk_size=_CHUNK_BYTES, timeout=TIMEOUT_S)
+        with open(temporary, "wb") as output:
+            downloader(url, _BoundedOutput(output, file.size, advance), registry)
+
+    logger = pooch.get_logger()
+    level = logger.level
+    logger.setLevel(logging.WARNING)  # it would announce the temporary folder
+    try:
+        pooch.retrieve(address, f"sha256:{file.sha256}", fname=file.name, path=staging, downloader=transfer)
+    finally:
+        logger.setLevel(level)
+
+
+class _BoundedOutput:
+    """A file that reports its progress, and refuses to grow beyond the pinned size."""
+
+    def __init__(self, output: BinaryIO, size: int, advance: Callable[[int], None]) -> None:
+        self._output = output
+        self._size = size
+        self._advance = advance
+
+    def write(self, chunk: bytes) -> None:
+        if self._output.tell() + len(chunk) > self._size:
+            raise ValueError("longer than the pinned file")
+        self._output.write(chunk)
+        self._advance(len(chunk))
+
+    def flush(self) -> None:
+        self._output.flush()
+
+
+def _reason(error: BaseException) -> str:
+    """Describe a failed download by its first cause, since the HTTP library wraps that several times."""
+    if not isinstance(error, OSError):
+        return "the server sent other contents than the pinned file (wrong size or SHA-256)"
+    response = getattr(error, "response", None)
+    if response is not None:
+        return f"HTTP {response.status_code} {response.reason}"
+    while error.__context__ is not None and not getattr(error, "strerror", None):
+        error = error.__context__
+    if type(error).__name__ == "IncompleteRead":
+        return "the connection closed before the end of the file"
+    return str(getattr(error, "strerror", None) or error)
+
+
+def _manual_steps(files: list[PinnedFile], mirror: str, folder: Path) -> str:
+    lines = [f"try again, name a mirror in ${MIRROR_VARIABLE}, or download by hand:"]
+    for file in files:
+        lines.append(f"{mirror}/{file.location}")
+        lines.append(f"  to {folder / file.name}")
+    return "\n  ".join(lines)
+
+
+def _store(files: list[PinnedFile], staging: Path, folder: Path) -> None:
+    try:
+        for file in files:
+            with replacing(folder / file.name, "cannot be written") as temporary:
+                folder.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(staging / file.name, temporary)
+    except InputError as error:
+        raise InputError(error.message, where=error.where, hint="name another cache in $KSCHED_CACHE") from None

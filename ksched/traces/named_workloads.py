@@ -1,0 +1,207 @@
+"""Named workloads: busy periods of public traces, on so few nodes that jobs wait, with run time estimates.
+
+Periods and node counts follow from the load alone. The period is the one with the most work among those with at most
+10,000 jobs, and the node count is the one whose offered load is nearest to 0.8 and that fits the largest job.
+A released definition never changes, because stored results name it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+import numpy as np
+import pyarrow as pa
+
+from ksched.common import randomness
+from ksched.errors import InputError
+from ksched.traces.data_sets import DataSet, data_set_of
+from ksched.traces.schema import WARNING, Manifest
+from ksched.traces.times import last_time
+from ksched.traces.trace import Trace, column, with_column, workload_rows
+
+DAY_S = 86_400
+EDIT_NOTE = "the named workload "
+"""The start of the manifest's note that states the edit."""
+MAX_OVERESTIMATE = 3
+_SECOND_US = 1_000_000
+
+
+@dataclass(frozen=True)
+class NamedWorkload:
+    """A fixed edit of a public trace.
+
+    Attributes:
+        name: The name that loads it.
+        source: The public trace, as FORMAT:NAME.
+        where: The job filter, as for ``ksched traces edit --where``.
+        jobs_text: These jobs, in words.
+        first_day: The start of the period, in days since the trace's zero.
+        days: Its length.
+        job_count: How many jobs the published files give.
+        node_kind: A filter that selects identical nodes of the source.
+        node_count: How many of them there are.
+        node_text: What each has, in words.
+        resource: The column of the job filter by which work and load are measured.
+        has_estimates: Whether the source has its users' requested run times.
+    """
+
+    name: str
+    source: str
+    where: str
+    jobs_text: str
+    first_day: int
+    days: int
+    job_count: int
+    node_kind: str
+    node_count: int
+    node_text: str
+    resource: Literal["gpus", "cpu"]
+    has_estimates: bool = False
+
+    @property
+    def data_set(self) -> DataSet:
+        """The download that has its source."""
+        data_set = data_set_of(*self.source.split(":"))
+        assert data_set is not None
+        return data_set
+
+    @property
+    def description(self) -> str:
+        """One line for lists of traces."""
+        return f"{self.days} busy days of {self.data_set.name} on {self.node_count} nodes of {self.node_text}"
+
+    @property
+    def edit_note(self) -> str:
+        """The edit, as one sentence for reports."""
+        estimates = f"synthetic estimates of 1 to {MAX_OVERESTIMATE} times the run time"
+        if self.has_estimates:
+            estimates = "the users' own run time estimates"
+        return (
+            f"{EDIT_NOTE}{self.name} is {self.days} days of {self.jobs_text}, from day {self.first_day}, "
+            f"on {self.node_count} nodes of {self.node_text}, with {estimates}"
+        )
+
+
+NAMED_WORKLOADS = {
+    workload.name: workload
+    for workload in (
+        NamedWorkload(
+            name="philly-busy",
+            source="philly:pollux",
+            where="gpus <= 8 and run <= 12h",
+            jobs_text="Philly's jobs of up to 8 GPUs and 12 h",
+            first_day=72,
+            days=14,
+            job_count=8_254,
+            node_kind="gpus == 8",
+            node_count=6,
+            node_text="8 GPUs",
+            resource="gpus",
+        ),
+        NamedWorkload(
+            name="kth-busy",
+            source="swf:KTH-SP2-1996-2.1-cln@10",
+            where="run <= 24h",
+            jobs_text="KTH SP2's jobs of up to 24 h",
+            first_day=131,
+            days=28,
+            job_count=2_684,
+            node_kind="cpu == 10",
+            node_count=10,
+            node_text="10 processors",
+            resource="cpu",
+            has_estimates=True,
+        ),
+        NamedWorkload(
+            name="openb-busy",
+            source="openb:default",
+            where="state != pending and gpus <= 2 and run <= 24h",
+            jobs_text="openb's pods that ran, of up to 2 GPUs and 24 h",
+            first_day=121,
+            days=28,
+            job_count=5_999,
+            node_kind="model == T4 and gpus == 2",
+            node_count=3,
+            node_text="2 GPUs",
+            resource="gpus",
+        ),
+    )
+}
+
+
+def is_named_workload(trace: Trace) -> bool:
+    """Return whether a trace is a named workload, or a copy, edit or draw of one."""
+    return trace.manifest.importer == __name__
+
+
+def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
+    """Cut a named workload out of its public trace. Raise InputError if that lacks its jobs or nodes."""
+    # The edits load traces by name, so they import this module.
+    from ksched.traces.edit import TraceEdits, edit_trace
+    from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind, resized
+    from ksched.traces.edit.tables import keep_nodes
+
+    begin_s = workload.first_day * DAY_S
+    end_s = begin_s + workload.days * DAY_S
+    # A window alone would also keep the jobs that run at its start.
+    selection = TraceEdits(where=f"{workload.where} and submit >= {begin_s} and submit < {end_s}")
+    try:
+        selected = edit_trace(source, selection)
+        is_of_kind = nodes_of_kind(source.tables(), workload.node_kind)
+    except InputError as error:
+        problem = f"{workload.name} cannot be made from these files: {error.message}"
+        hint = f"expected the published files of {workload.source}; without them in --data or $KSCHED_DATA, ksched "
+        raise InputError(problem, where=source.where, hint=hint + "downloads them") from None
+    period = edit_trace(selected, TraceEdits.model_validate({"from": f"{workload.first_day}d"}))
+    tables = keep_nodes(period.tables(), source.nodes.filter(pa.array(is_of_kind)))
+    tables = resized(tables, ALL_NODES, str(workload.node_count)).tables
+    # When a job starts and ends is now up to the policy.
+    tables["pods"] = _emptied(tables["pods"], "t_sched", "t_start", "t_end")
+    tables["workloads"] = _emptied(tables["workloads"], "t_end")
+    # Philly has no CPU requests. They are 0 by definition here, so that runs do not warn of them.
+    tables["pods"] = with_column(tables["pods"], "cpu_milli", column(tables["pods"], "cpu_milli"))
+    if not workload.has_estimates:
+        tables["workloads"] = _with_estimates(tables)
+    return Trace.from_tables(_manifest(workload, period.manifest, tables), tables, workload.name)
+
+
+def _emptied(table: pa.Table, *names: str) -> pa.Table:
+    for name in names:
+        table = with_column(table, name, pa.nulls(table.num_rows))
+    return table
+
+
+def _with_estimates(tables: dict[str, pa.Table]) -> pa.Table:
+    """Request each job's run time times a uniform factor, in whole seconds. Integers give every platform the same."""
+    workloads = tables["workloads"]
+    run_us = np.zeros(workloads.num_rows, dtype=np.int64)
+    np.maximum.at(run_us, workload_rows(tables), column(tables["pods"], "run_us"))
+    run_s = -(-run_us // _SECOND_US)
+    draws = randomness.draw(randomness.key("named workload", "estimate"), column(workloads, "workload_id"))
+    choices = ((MAX_OVERESTIMATE - 1) * run_s + 1).astype(np.uint64)
+    excess_s = (draws % choices).astype(np.int64)
+    return with_column(workloads, "requested_runtime_us", (run_s + excess_s) * _SECOND_US)
+
+
+def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Table]) -> Manifest:
+    edits = [*period.edits, f"nodes {workload.node_count}: of those with {workload.node_kind}"]
+    if not workload.has_estimates:
+        edits.append(f"requested run times: uniform between 1 and {MAX_OVERESTIMATE} times the run time")
+    notes = [workload.edit_note]
+    job_count = tables["workloads"].num_rows
+    if job_count != workload.job_count:
+        difference = f"they give {job_count:,} jobs instead of {workload.job_count:,}"
+        notes.append(f"{WARNING}the files of {workload.source} are not the published ones: {difference}")
+    changed = {
+        "name": workload.name,
+        "importer": __name__,
+        "replay_mode": "timestamp",
+        "t_end_us": last_time(tables["pods"]),
+        "edits": tuple(edits),
+        "notes": tuple(notes),
+        # These count rows of the whole source.
+        "changes": {},
+        "drops": {},
+    }
+    return period.model_copy(update=changed)

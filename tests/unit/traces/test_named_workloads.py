@@ -1,0 +1,124 @@
+"""Named workloads: their edit on invented files, and their contents and the rule behind them on the published ones."""
+
+import os
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import ksched
+from ksched.common.files import opened
+from ksched.errors import InputError
+from ksched.inspection.feasibility import schedulable
+from ksched.runs.estimates import default_estimates
+from ksched.traces.check import check
+from ksched.traces.edit import TraceEdits, edit_trace
+from ksched.traces.edit.expression import holds
+from ksched.traces.edit.jobs import job_table
+from ksched.traces.formats import found_files
+from ksched.traces.named_workloads import DAY_S, NAMED_WORKLOADS
+from ksched.traces.trace import column
+from tests.unit.traces.mirror import PHILLY_JOBS, PHILLY_MACHINES, pin_invented_philly, serving
+
+HASHES = {
+    "philly-busy": "bb5abf1c5b76098ecc438b4c437184e744d53d17731f65be2b9ba0762dcc15f6",
+    "kth-busy": "89620852af7f1421c4e9fb583d4995d5fa5706aef208ee9ece5b3afaa1237d13",
+    "openb-busy": "cdb5aa28d7b004ca107dab6be8699b1ed6e3cd08d31944e50c89c2c9f3f9108a",
+}
+PHILLY = NAMED_WORKLOADS["philly-busy"]
+
+
+@pytest.fixture
+def mirror(monkeypatch, tmp_path):
+    with serving(pin_invented_philly(monkeypatch), monkeypatch, tmp_path / "cache") as server:
+        yield server
+
+
+def published_files(workload):
+    """Return the contents of a workload's files under KSCHED_DATA by location, or skip the test."""
+    if not os.environ.get("KSCHED_DATA"):
+        pytest.skip("public traces are not part of ksched: set KSCHED_DATA")
+    contents = {}
+    for file in workload.data_set.files:
+        path = next(found_files(Path(os.environ["KSCHED_DATA"]), f"{file.name}*"), None)
+        if path is None:
+            pytest.skip(f"KSCHED_DATA has no {file.name}")
+        with opened(path) as stream:
+            contents[file.location] = stream.read()
+    return contents
+
+
+def test_only_the_first_use_downloads_and_says_so(mirror, capsys):
+    ksched.load_trace("philly-busy")
+    message = capsys.readouterr().err
+    assert message.startswith("downloading philly")
+    assert "licence: CC BY 4.0" in message
+    ksched.load_trace("philly-busy")
+    assert capsys.readouterr().err == ""
+    assert len(mirror.requests) == 3
+
+
+def test_the_edit_keeps_the_period_resizes_the_cluster_and_adds_estimates(mirror):
+    trace = ksched.load_trace("philly-busy")
+    jobs = job_table(trace.tables())
+    assert jobs["run"].tolist() == [600, 3600]
+    assert jobs["submit"].tolist() == [3600, DAY_S + 3600]  # daylight saving time began in between
+    assert np.repeat(column(trace.nodes, "gpu_count"), column(trace.nodes, "count")).tolist() == [8] * 6
+    factors = column(trace.workloads, "requested_runtime_us") / 1e6 / jobs["run"]
+    assert 1 < factors.min() < factors.max() <= 3
+    assert trace.notes[0] == PHILLY.edit_note
+    assert "2 jobs instead of 8,254" in trace.notes[1]
+
+
+def test_an_edited_copy_keeps_the_note_and_the_estimates(mirror, tmp_path):
+    ksched.traces.write_trace(edit_trace(ksched.load_trace("philly-busy"), TraceEdits(load=2)), tmp_path / "copy")
+    copy = ksched.load_trace(tmp_path / "copy")
+    assert PHILLY.edit_note in copy.notes
+    assert default_estimates(copy).source == "requested"
+    assert default_estimates(ksched.load_trace("philly")) is None
+
+
+def test_files_without_the_period_are_refused(tmp_path):
+    (tmp_path / "philly_jobs_pollux.csv").write_bytes(b"\n".join(PHILLY_JOBS.splitlines()[:3]) + b"\n")
+    (tmp_path / "cluster_machine_list").write_bytes(PHILLY_MACHINES)
+    with pytest.raises(InputError, match="philly-busy cannot be made from these files"):
+        ksched.load_trace("philly-busy", data=tmp_path)
+
+
+@pytest.mark.data
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NAMED_WORKLOADS)
+def test_downloaded_and_local_files_give_the_released_workload(name, monkeypatch, tmp_path):
+    files = published_files(NAMED_WORKLOADS[name])
+    local = ksched.load_trace(name)
+    with serving(files, monkeypatch, tmp_path) as server:
+        downloaded = ksched.load_trace(name)
+    assert server.requests == list(files)
+    assert local.content_hash == downloaded.content_hash == HASHES[name]
+    assert local.notes == (NAMED_WORKLOADS[name].edit_note,)
+    assert local.workloads["requested_runtime_us"].null_count == 0
+    assert [finding for finding in check(local, schedulable) if finding.severity == "error"] == []
+
+
+@pytest.mark.data
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "load"), [("philly-busy", 0.84), ("kth-busy", 0.73), ("openb-busy", 0.79)])
+def test_the_period_and_the_nodes_follow_from_the_load(name, load):
+    workload = NAMED_WORKLOADS[name]
+    published_files(workload)
+    jobs = job_table(ksched.load_trace(workload.source).tables())
+    kept = holds(workload.where, jobs)
+    days = (jobs["submit"][kept] // DAY_S).astype(int)
+
+    def per_period(weights):
+        whole_days = np.bincount(days, weights)[:-1]
+        return np.convolve(whole_days, np.ones(workload.days), "valid")
+
+    work = per_period((jobs["run"] * jobs[workload.resource])[kept])
+    assert np.argmax(work * (per_period(None) <= 10_000)) == workload.first_day
+    node_size = int(workload.node_text.split()[0])
+    busy_nodes = work[workload.first_day] / (workload.days * DAY_S * node_size)
+    largest_job = job_table(ksched.load_trace(name).tables())[workload.resource].max()
+    counts = [count for count in range(1, 100) if count * node_size >= largest_job]
+    assert min(counts, key=lambda count: abs(busy_nodes / count - 0.8)) == workload.node_count
+    assert round(busy_nodes / workload.node_count, 2) == load
