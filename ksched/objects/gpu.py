@@ -81,8 +81,8 @@ def gpu_request(spec: PodSpec) -> GpuRequest | None:
     """
     requests = pod_requests(spec)
     asked = [name for name in GPU_RESOURCES if requests.get(name, 0) > 0]
-    if spec.resource_claims and not asked:
-        requests, asked = {GPU_MILLI: _claimed_milli(spec)}, [GPU_MILLI]
+    if spec.resource_claims and not asked and (claimed := _claimed_milli(spec)):
+        requests, asked = {GPU_MILLI: claimed}, [GPU_MILLI]
     if not asked:
         return None
     if len(asked) > 1:
