@@ -28,15 +28,14 @@ def snapshot(
     context: Context = None,
     kubeconfig: Kubeconfig = None,
     full: Annotated[
-        bool, typer.Option("--full", help="Keep environments, commands, probes and all annotations of the pods.")
+        bool, typer.Option("--full", help="Keep every field, including those that may hold passwords.")
     ] = False,
 ) -> None:
     """Export a cluster's scheduling state for ksched capacity, compare and explain -f.
 
-    Uses only kubectl get. Secrets and ConfigMaps are never fetched.
+    Uses only kubectl get, and writes only the fields that ksched reads. Secrets and ConfigMaps are never fetched.
     """
-    from ksched.live.kubectl import get_command
-    from ksched.objects.core.limits import OF_ADMISSION
+    from ksched.live.kubectl import get_command, other_kinds
     from ksched.objects.kinds import KINDS
     from ksched.objects.manifests import written_whole
 
@@ -51,7 +50,7 @@ def snapshot(
                 json.dump(item, file, separators=(",", ":"))
                 counts[item["kind"]] += 1
         file.write("\n]}\n")
-    plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *OF_ADMISSION)}
+    plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *other_kinds())}
     found = ", ".join(f"{count} {plurals[kind]}" for kind, count in counts.items())
     typer.echo(f"{output}: {found or 'nothing'}", err=str(output) == "-")
 
@@ -72,6 +71,7 @@ def _others(*, built_in: bool) -> list[str]:
 def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[dict[str, Any]]:
     """Fetch resources with one kubectl call. Only nodes and pods must exist and be readable."""
     from ksched.live import kubectl
+    from ksched.traces.kubernetes.allowed_fields import allowed
 
     where = f"kubectl get {resources[0]}{',...' if resources[1:] else ''}"
     asked = [*command, ",".join(resources), "--all-namespaces", "-o", "json"]
@@ -97,4 +97,4 @@ def _items(command: list[str], resources: list[str], *, full: bool) -> Iterator[
     del done
     for document in documents:
         for item in document.get("items") or ():
-            yield item if full else kubectl.without_foreign_annotations(item)
+            yield item if full else allowed(item)

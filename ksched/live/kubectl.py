@@ -1,4 +1,4 @@
-"""Read a cluster through kubectl, which knows every cloud's authentication, and drop what may be sensitive."""
+"""Read a cluster through kubectl, which knows every cloud's authentication."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 from ksched.documents import decoded, load_documents
 from ksched.errors import InputError
 from ksched.objects import CronJob, DaemonSet, Deployment, Job, KubeObject, Namespace, Node, Pod, PriorityClass
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.apis.devices import ResourceClaimTemplate
 from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.kinds import DECLARED
@@ -18,8 +19,6 @@ from ksched.objects.manifests import WITHOUT_EFFECT
 
 UNREADABLE = re.compile(r"Error from server \((?:Forbidden|NotFound)\): ")
 _LOG_LINE = re.compile(r"[IWEF]\d{4} ")
-_MEANINGFUL = ("kubernetes.io", "k8s.io", "ksched.dev", "alibabacloud.com", "karpenter.sh")
-"""Domains of annotations that a scheduler or autoscaler reads."""
 
 
 def get_command(context: str | None, kubeconfig: Path | None, *, where: str, hint: str) -> list[str]:
@@ -35,6 +34,7 @@ def other_kinds() -> list[type[KubeObject]]:
     """List the kinds, beside nodes and pods, that plugins read and that workloads have."""
     kinds: list[type[KubeObject]] = [Namespace, PriorityClass, Deployment, DaemonSet, Job, CronJob, *OF_ADMISSION]
     kinds += [ResourceClaimTemplate, *(model for model, kind in DECLARED.items() if kind.scheduler_event is not None)]
+    kinds.append(HorizontalPodAutoscaler)
     return [kind for kind in dict.fromkeys(kinds) if kind not in (Node, Pod)]
 
 
@@ -58,16 +58,3 @@ def answers(output: bytes, where: str, *, full: bool = False) -> Iterator[Any]:
     del output
     for document in load_documents(text, where, without=frozenset() if full else WITHOUT_EFFECT):
         yield document.data
-
-
-def without_foreign_annotations(item: dict[str, Any]) -> dict[str, Any]:
-    """Drop annotations that no scheduler reads, since they may hold sensitive data."""
-    annotations = item.get("metadata", {}).get("annotations")
-    if annotations:
-        item["metadata"]["annotations"] = {key: value for key, value in annotations.items() if _is_read(key)}
-    return item
-
-
-def _is_read(annotation: str) -> bool:
-    domain = annotation.partition("/")[0]
-    return domain != "kubectl.kubernetes.io" and domain.endswith(_MEANINGFUL)

@@ -10,18 +10,20 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Container
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.errors import InputError
-from ksched.live.kubectl import without_foreign_annotations
 from ksched.traces.formats.recording import VERSION, reading_line, recorded_lines
+from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.inventory import is_needed
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
 from ksched.traces.kubernetes.states import END_STATES, node_essence, node_state, pod_state
 
 Key = tuple[str, str]
 _BLOCK = 1 << 16
+_PRIVATE = 0o600
 
 
 class _Known(NamedTuple):
@@ -38,6 +40,7 @@ def key_of(manifest: Json) -> Key:
 
 def _reduced(manifest: Json, *, is_first: bool) -> Json:
     """Reduce an object to what its line holds."""
+    manifest = allowed(manifest)
     if manifest["kind"] == "Node":
         return node_state(manifest)
     if manifest["kind"] != "Pod":
@@ -46,7 +49,7 @@ def _reduced(manifest: Json, *, is_first: bool) -> Json:
     state = pod_state(manifest)
     if not is_first:
         return state
-    meta = picked(without_foreign_annotations(manifest)["metadata"], ("labels", "annotations", "ownerReferences"))
+    meta = picked(manifest["metadata"], ("labels", "annotations", "ownerReferences"))
     return {"apiVersion": "v1", **state, "metadata": state["metadata"] | meta, "spec": manifest["spec"]}
 
 
@@ -84,7 +87,7 @@ class RecordingFile:
         self._objects: defaultdict[str, dict[Key, _Known]] = defaultdict(dict)
         self._lock = threading.RLock()
         try:
-            self._file = path.open("a+b", buffering=0)
+            self._file = open(path, "a+b", buffering=0, opener=partial(os.open, mode=_PRIVATE))  # noqa: SIM115
         except OSError as error:
             raise InputError(f"cannot be written: {error.strerror}", where=str(path)) from None
         try:
@@ -93,6 +96,9 @@ class RecordingFile:
                 self._resume(cluster)
             else:
                 self._write({"format": VERSION, "type": "HEADER", "time": time.time(), "cluster": cluster})
+            if path.is_file():  # one that existed has kept its mode
+                with suppress(OSError):  # a file system without modes
+                    path.chmod(_PRIVATE)
         except BaseException:
             self._file.close()
             raise

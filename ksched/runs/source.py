@@ -21,7 +21,7 @@ from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
 from ksched.traces.kubernetes.recorded import Daemon, daemons, idle_owner, recorded_objects
-from ksched.traces.nodes import NodeChange, cluster_nodes, csi_nodes, node_changes
+from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes, published_objects
 from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
 from ksched.traces.specs import priority_classes, shapes_of
@@ -116,8 +116,8 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
         owners: list[KubeObject] = [one.daemon_set for one in daemon_sets if not one.begin_ns]
     else:
         owners = list(map(idle_owner, daemon_sets))
-    volumes = csi_nodes(trace) if replay.node_ranks is None else ()
-    initial = (*priority_classes(trace), *objects, *at_start, *volumes, *owners)
+    published = published_objects(trace) if replay.node_ranks is None else ()
+    initial = (*priority_classes(trace), *objects, *at_start, *published, *owners)
     return Source(initial, replay, tuple(changes), tuple(daemon_sets))
 
 

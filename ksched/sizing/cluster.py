@@ -14,12 +14,20 @@ from ksched.objects import KubeObject, Node, PodSpec, allocatable_amounts
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.resources import CPU, MEMORY, PODS
 from ksched.runs.source import expected_pods
+from ksched.sizing.claims import Claims, RecordedDevices
 from ksched.tables import PodView, SpecInfo
 from ksched.traces import Trace
 from ksched.traces.edit.jobs import random_ranks
 from ksched.traces.edit.scaling import free_name
-from ksched.traces.kubernetes.recorded import daemon_pods, daemons, recorded_objects, workload_titles
-from ksched.traces.nodes import cluster_nodes, csi_nodes, node_objects, there_at_start
+from ksched.traces.kubernetes.recorded import (
+    as_recorded,
+    daemon_pods,
+    daemons,
+    origins_of,
+    recorded_objects,
+    workload_titles,
+)
+from ksched.traces.nodes import cluster_nodes, node_objects, published_objects, there_at_start
 from ksched.traces.pools import NodePools, Row, is_control_plane
 from ksched.traces.replay import snapshot_pods
 from ksched.traces.trace import column, workload_rows
@@ -35,11 +43,14 @@ class Replica(NamedTuple):
     workload: str
     node: str | None
     pools: tuple[int, ...]
+    claims: Claims = ()
+    """Its device claims, with their recorded allocations."""
+    devices: Mapping[str, int] = {}
 
     @property
     def requests(self) -> dict[str, int]:
-        """Its requests, including its pod slot."""
-        return {**self.pod.requests, PODS: 1}
+        """Its requests, including its pod slot and its claimed devices."""
+        return {**self.pod.requests, **self.devices, PODS: 1}
 
 
 @dataclass(eq=False)
@@ -70,7 +81,8 @@ class SizedCluster:
     def __init__(self, trace: Trace, *, drain: bool, max_pods: int) -> None:
         self.drain = drain
         self.expected = expected_pods(trace)
-        self.objects: list[KubeObject] = [*recorded_objects(trace), *csi_nodes(trace)]
+        self.objects: list[KubeObject] = [*recorded_objects(trace), *published_objects(trace)]
+        self._devices = RecordedDevices(self.objects)
         self.zone_of: dict[str, str] = {}
         self.daemon_pods: dict[str, list[PodView]] = {}
         self.unfit_daemons: dict[str, str] = {}
@@ -110,11 +122,12 @@ class SizedCluster:
             if pod is None:
                 self.unfit_daemons.setdefault(daemon.daemon_set.key, node.name)
             else:
-                self.daemon_pods[node.name].append(PodView(pod))
+                self.daemon_pods[node.name].append(PodView(as_recorded(self._trace, daemon.row, pod)))
 
     def free(self, node: Node) -> Counter[str]:
         """Return what a node offers beside its DaemonSet pods."""
         free = Counter(allocatable_amounts(node.status))
+        free.update(self._devices.offered[node.name])
         for pod in self.daemon_pods[node.name]:
             free.subtract({**pod.requests, PODS: 1})
         return free
@@ -128,16 +141,20 @@ class SizedCluster:
         admitted: dict[str, list[int]] = {}
         replicas = []
         for row, pod in snapshot_pods(trace):
+            claims: Claims = ()
+            if pod.spec.resource_claims:
+                pod, claims = self._devices.claims_for(pod, origins_of(trace).metadata(row).get("allocations", {}))
+            devices = self._devices.requested(claims)
             view, node = PodView(pod), names.get(placed[row])
             if view.info not in eligible:
                 if (key := repr((view.spec.node_selector, view.spec.required_nodes, view.tolerations))) not in admitted:
                     admitted[key] = [at for at, pool in enumerate(self.pools) if _admits(pool, view.spec)]
-                asked = Counter({**view.requests, PODS: 1})
+                asked = Counter({**view.requests, **devices, PODS: 1})
                 eligible[view.info] = tuple(at for at in admitted[key] if asked <= self.pools[at].free)
             pools, node = eligible[view.info], node if node in pool_of else None
             if self.drain and node is not None:
                 pools = tuple(sorted({*pools, pool_of[node]}))
-            replicas.append(Replica(view, titles[workloads[row]], node, pools))
+            replicas.append(Replica(view, titles[workloads[row]], node, pools, claims, devices))
         return replicas
 
     def shuffled(self, replicas: Sequence[Replica], seed: int) -> list[Replica]:
@@ -191,6 +208,7 @@ class SizedCluster:
         node, *beside = node_objects(self._trace, row, name, max_pods=self._max_pods)
         assert isinstance(node, Node)
         self.objects += beside
+        self._devices.add_slices(beside)
         self.zone_of[name] = zone
         self._add_daemon_pods([node])
         return node

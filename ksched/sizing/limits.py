@@ -89,6 +89,7 @@ def _cause(plugin: str, reason: str) -> str:
         return "anti-affinity" if "anti-affinity" in reason else "pod affinity"
     known = {
         "PodTopologySpread": "spread constraints",
+        "DynamicResources": "device claims",
         "NodePorts": "host ports",
         "NodeAffinity": "node affinity or selector",
         "TaintToleration": "taints",

@@ -19,6 +19,7 @@ from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import UNREACHABLE_TAINT
+from ksched.sizing.claims import ClaimLedger
 from ksched.sizing.cluster import Replica, SizedCluster
 
 _UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
@@ -70,9 +71,12 @@ class Packing:
         self._framework.expect(cluster.expected)
         self._replicas = {replica.pod.uid: replica for replica in replicas}
         self._reserved: dict[str, Cycle] = {}
+        claims = {replica.pod.uid: replica.claims for replica in replicas if replica.claims}
+        self._claims = ClaimLedger(self._framework, claims)
         for replica in replicas if cluster.drain else ():
             if replica.node in table.index:
                 table.add_pod(replica.pod, replica.node)
+                self._claims.hold(replica.claims)
         self.pending = self._place([replica for replica in replicas if table.node_of(replica.pod.uid) is None])
 
     def placement(self) -> dict[str, str]:
@@ -100,6 +104,7 @@ class Packing:
             if (status := framework.reserve(cycle, pod, decision.node)) is None:
                 self._table.add_pod(pod, decision.node, cycle.devices)
                 self._reserved[pod.uid] = cycle
+                self._claims.commit(cycle, pod, decision.node)
                 return None
         return Pending(replica, tuple(Rejection(status.plugin, reason, 1, False) for reason in status.reasons))
 
@@ -127,11 +132,15 @@ class Packing:
                 table.remove_node(node.name)
             else:
                 table.update_node(_unreachable(node))
+        released = [self._claims.release(replica.pod) for replica in displaced]
         pending = self._place(displaced)
         for pod in (replica.pod for replica in displaced):
             if (other := table.node_of(pod.uid)) is not None:
                 self._framework.unreserve(self._reserved[pod.uid], pod, other)
                 table.remove_pod(pod.uid)
+                self._claims.release(pod)
+        for claims in released:
+            self._claims.hold(claims)
         for node in nodes:
             table.add_node(node)
         for name, placed in held:

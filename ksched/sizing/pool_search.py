@@ -16,6 +16,7 @@ from ksched.common import limits
 from ksched.objects import Node
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY
+from ksched.sizing.claims import DEVICES
 from ksched.sizing.cluster import Replica, SizedCluster, Sizes
 from ksched.sizing.limits import Bound, blocked_by_budgets, lower_bound, obstacle
 from ksched.sizing.packing import Packing, Pending
@@ -273,7 +274,8 @@ class PoolSearch:
     def _shrinks_first(self, number: int) -> tuple[bool, int, int]:
         """Order pools: GPUs are too dear to keep for other pods, and small machines add most to the count."""
         free = self._pools[number].free
-        return not any(free[name] for name in GPU_RESOURCES), free[CPU], free[MEMORY]
+        has_devices = any(name in GPU_RESOURCES or name.startswith(DEVICES) for name in +free)
+        return not has_devices, free[CPU], free[MEMORY]
 
     def _grow(self, pending: Sequence[Pending], sizes: list[int], seed: int, least: int) -> tuple[int, int]:
         """Enlarge the pool that most pending replicas could use. Return it, and the number of added nodes."""

@@ -12,6 +12,7 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.objects import KubeObject, Node
+from ksched.objects.apis.devices import ResourceSlice
 from ksched.objects.core.storage import CSINode
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
@@ -98,7 +99,7 @@ def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[Node
         for t_us, action, machine in _life(_Machine(trace, number, events), events, origin):
             node = Node.model_validate(_node(machine, max_pods, recorded, named_gpus))
             for name in names:
-                beside = _csi_node(machine["details"], name) if action in ("join", "leave") else ()
+                beside = _published(machine["details"], name) if action in ("join", "leave") else ()
                 changes.append(NodeChange((t_us - origin) * 1000, action, (_named(node, name), *beside)))
     return sorted(changes, key=lambda change: change.time_ns)
 
@@ -109,23 +110,35 @@ def later_nodes(trace: Trace) -> list[Node]:
     return [node for change in changes for node in change.objects if isinstance(node, Node)]
 
 
-def csi_nodes(trace: Trace) -> list[CSINode]:
-    """Build the CSINodes of the initial nodes, which limit the volumes that each can attach."""
+def published_objects(trace: Trace) -> list[KubeObject]:
+    """Build what the drivers of the initial nodes publish: CSINodes with volume limits, and ResourceSlices."""
     rows = trace.nodes.select(["name", "count", "details"]).filter(
         there_at_start(trace) & valid(trace.nodes, "details")
     )
-    return [found for row in rows.to_pylist() for name in node_names(row) for found in _csi_node(row["details"], name)]
+    return [found for row in rows.to_pylist() for name in node_names(row) for found in _published(row["details"], name)]
 
 
 def node_objects(trace: Trace, row: Row, name: str, *, max_pods: int) -> tuple[KubeObject, ...]:
-    """Build a further Node of a trace from a row of ``nodes``, and its CSINode if it has one."""
+    """Build a further Node of a trace from a row of ``nodes``, and the objects that its drivers publish."""
     node = Node.model_validate(_node(row, max_pods, _has_recorded_nodes(trace), names_gpus(trace)))
-    return _named(node, name), *_csi_node(row["details"], name)
+    return _named(node, name), *_published(row["details"], name)
 
 
-def _csi_node(details: str | None, name: str) -> tuple[CSINode, ...]:
-    drivers = [{**driver, "nodeID": name} for driver in json.loads(details or "{}").get("csiDrivers", ())]
-    return (CSINode.model_validate({"metadata": {"name": name}, "spec": {"drivers": drivers}}),) if drivers else ()
+def device_pool(node: str, number: int) -> str:
+    """Name one of a node's pools of devices."""
+    return f"{node}/{number}"
+
+
+def _published(text: str | None, name: str) -> Iterator[KubeObject]:
+    details = json.loads(text or "{}")
+    if drivers := [{**driver, "nodeID": name} for driver in details.get("csiDrivers", ())]:
+        yield CSINode.model_validate({"metadata": {"name": name}, "spec": {"drivers": drivers}})
+    slices = details.get("resourceSlices", ())
+    for number, stored in enumerate(slices):
+        count = sum(other["pool"] == stored["pool"] for other in slices)
+        pool = {"name": device_pool(name, stored["pool"]), "generation": 1, "resourceSliceCount": count}
+        spec = {**stored, "nodeName": name, "pool": pool}
+        yield ResourceSlice.model_validate({"metadata": {"name": f"{name}.{number}"}, "spec": spec})
 
 
 def names_gpus(trace: Trace) -> bool:
@@ -189,6 +202,8 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
         "status": {"capacity": amounts, "allocatable": amounts},
     }
     node["status"] |= {name: details[name] for name in ("images", "declaredFeatures") if name in details}
+    if "annotations" in details:
+        node["metadata"]["annotations"] = details["annotations"]
     if "kubeletVersion" in details:
         node["status"]["nodeInfo"] = {"kubeletVersion": details["kubeletVersion"]}
     spec: dict[str, Any] = {}

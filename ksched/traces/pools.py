@@ -35,6 +35,7 @@ _PASSING_TAINTS = (
     *("ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler"),
 )
 """The beginnings of taints that describe a node's state, and not its purpose."""
+_OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled")
 _HARDWARE = ("cpu_milli", "gpu_count", "gpu_model", "gpu_mem_b", "max_pods", "extended", "partition", "platform")
 
 
@@ -80,7 +81,7 @@ class NodePools:
         row: Row = self.rows[min(rows.tolist(), key=lambda row: (self.is_cordoned[row], self.is_tied[row]))]
         if row["details"] is None:
             return dict(row)
-        details = {key: value for key, value in json.loads(row["details"]).items() if key not in ("hostname", "images")}
+        details = {key: value for key, value in json.loads(row["details"]).items() if key not in _OWN_DETAILS}
         return row | {
             "labels": [(key, value) for key, value in row["labels"] or () if value not in _own_names(row)] or None,
             "taints": [taint for taint in row["taints"] or () if not _is_passing(taint)] or None,
@@ -167,7 +168,8 @@ def _identity(row: Row, labels: Mapping[str, str], selected: set[str]) -> Hashab
     )
     own = _own_names(row)
     chosen = sorted((k, v) for k, v in labels.items() if k in selected and k != HOSTNAME_LABEL and v not in own)
-    return pool_label(labels), repr([row[name] for name in _HARDWARE]), tuple(taints), tuple(chosen)
+    devices = json.loads(row["details"] or "{}").get("deviceKinds")
+    return pool_label(labels), repr([row[name] for name in _HARDWARE]), devices, tuple(taints), tuple(chosen)
 
 
 def _size_classes(keys: Sequence[Hashable], sizes: Sequence[int]) -> list[int]:

@@ -17,7 +17,7 @@ from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplateSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.dependencies import dependencies
-from ksched.traces.kubernetes.recorded import Origin, is_cluster, origins_of
+from ksched.traces.kubernetes.recorded import Origin, as_recorded, is_cluster, origins_of
 from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
 from ksched.traces.pod_metadata import PodMetadata, label_text
@@ -244,9 +244,9 @@ def snapshot(trace: Trace, *, claims: bool = False) -> Replay:
 
 
 def snapshot_pods(trace: Trace) -> list[tuple[int, Pod]]:
-    """List the pods of :func:`snapshot`, each with its row of ``pods``."""
+    """List the pods of :func:`snapshot` with their controllers and readiness, each with its row of ``pods``."""
     work = _LogicalPods(trace, "snapshot", False)
-    return [(row, work.pod(i)[1]) for i, row in enumerate(work.rows.tolist())]
+    return [(row, as_recorded(trace, row, work.pod(i)[1])) for i, row in enumerate(work.rows.tolist())]
 
 
 def inflate(

@@ -202,7 +202,8 @@ NODES = TableSchema(
             "details",
             DICTIONARY,
             "JSON object for a Kubernetes node: `hostname` (the label, if it is not the name), `gpuResource`, "
-            "`kubeletVersion`, `images`, `declaredFeatures` and `csiDrivers`.",
+            "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
+            "`deviceKinds` (equal for equal devices) and `unmodelled` (a constraint that the import dropped).",
         ),
     ),
     required=True,
@@ -305,7 +306,12 @@ PODS = TableSchema(
         Column("node_fraction", NODE_FRACTION, "Requests as fractions of a platform's node, one entry a platform."),
         Column("spec_ref", I32, "Row of `templates`: the rest of its Kubernetes spec.", minimum=0),
         Column("name", pa.utf8(), "Name of a Kubernetes pod, which it keeps in mode snapshot."),
-        Column("metadata", DICTIONARY, "JSON of a Kubernetes pod's namespace, labels, annotations and owner."),
+        Column(
+            "metadata",
+            DICTIONARY,
+            "JSON of a Kubernetes pod's namespace, labels, annotations and owner; also `static`, `unready` "
+            "(its phase) and the `allocations` of its device claims.",
+        ),
         Column(
             "containers",
             DICTIONARY,

@@ -8,8 +8,11 @@ from random import Random
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 REQUIRED, PREFERRED = (f"{word}DuringSchedulingIgnoredDuringExecution" for word in ("required", "preferred"))
 DRIVER = "disk.example.com"
+GPUS = "gpu.example.com"
 _GROUPS = {
     "apps/v1": ("ReplicaSet", "StatefulSet", "DaemonSet", "Deployment"),
+    "autoscaling/v2": ("HorizontalPodAutoscaler",),
+    "resource.k8s.io/v1": ("DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"),
     "batch/v1": ("Job",),
     "policy/v1": ("PodDisruptionBudget",),
     "storage.k8s.io/v1": ("StorageClass", "CSINode"),
@@ -143,6 +146,45 @@ class Dump:
             field = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
             pinned = {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [field]}}}}
             self.pod(f"{name}-{node}", node, "kube-system", {"app": name}, ("DaemonSet", name), **spec | pinned)
+
+    def devices(self, nodes, count=8, model="a100"):
+        """Publish GPUs on nodes through dynamic resource allocation."""
+        if not self.every("DeviceClass"):
+            self.add("DeviceClass", "gpu", spec={"selectors": [{"cel": {"expression": f"device.driver == '{GPUS}'"}}]})
+        for node in nodes:
+            devices = [
+                {"name": f"gpu-{n}", "attributes": {"model": {"string": model}, "uuid": {"string": f"{node}-{n}"}}}
+                for n in range(count)
+            ]
+            pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
+            self.add("ResourceSlice", node, spec={"driver": GPUS, "nodeName": node, "pool": pool, "devices": devices})
+
+    def claiming(self, name, nodes, count, shared=False, model=None):
+        """Add a Deployment whose pods claim GPUs. Those with a node hold its next free ones."""
+        request = {"deviceClassName": "gpu", "allocationMode": "ExactCount", "count": count}
+        if model:
+            request["selectors"] = [{"cel": {"expression": f"device.attributes['{GPUS}'].model == '{model}'"}}]
+        spec = {"devices": {"requests": [{"name": "gpu", "exactly": request}]}}
+        source = "resourceClaimName" if shared else "resourceClaimTemplateName"
+        self.deployment(name, nodes, resourceClaims=[{"name": "gpu", source: name}])
+        if shared:
+            self.add("ResourceClaim", name, "shop", spec=spec, status=self._allocated(nodes[0], count))
+            return
+        self.add("ResourceClaimTemplate", name, "shop", spec={"spec": spec})
+        for pod, node in zip(self.every("Pod")[-len(nodes) :], nodes, strict=True):
+            if node:
+                own = pod["metadata"]["name"]
+                pod["status"]["resourceClaimStatuses"] = [{"name": "gpu", "resourceClaimName": own}]
+                self.add(
+                    "ResourceClaim", own, "shop", None, ("Pod", own), spec=spec, status=self._allocated(node, count)
+                )
+
+    def _allocated(self, node, count):
+        held = [claim["status"]["allocation"]["devices"]["results"] for claim in self.every("ResourceClaim")]
+        first = sum(result["pool"] == node for results in held for result in results)
+        results = [{"request": "gpu", "driver": GPUS, "pool": node, "device": f"gpu-{first + n}"} for n in range(count)]
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+        return {"allocation": {"devices": {"results": results}, "nodeSelector": {"nodeSelectorTerms": [term]}}}
 
     def budget(self, app, namespace="shop", **spec):
         self.add("PodDisruptionBudget", app, namespace, spec={"selector": {"matchLabels": {"app": app}}, **spec})

@@ -22,14 +22,18 @@ from ksched.objects import (
     UnknownFieldWarning,
     read_manifests,
 )
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.daemons import belongs_to_node
+from ksched.objects.machinery.meta import condition_of
 from ksched.objects.manifests import no_collections
-from ksched.objects.wellknown import FINISHED
+from ksched.objects.wellknown import FINISHED, PENDING, RUNNING
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
-from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
+from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.node_rows import usable_node
-from ksched.traces.kubernetes.reduction import CLAIM, at, namespace_of, selected_labels
+from ksched.traces.kubernetes.reduction import CLAIM, Json, at, namespace_of, selected_labels
 from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
@@ -40,7 +44,7 @@ def read_dump(path: Path, record: ClusterRecord) -> list[KubeObject]:
     """Read the objects of a dump, and note in ``record`` those that cannot be read."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
-        objects = read_manifests(path, brief=True)
+        objects = read_manifests(path, brief=True, also=[HorizontalPodAutoscaler])
     for warning in caught:
         text = str(warning.message).removeprefix(f"{path}: ")
         if skipped := getattr(warning.message, "skipped", None):
@@ -71,13 +75,14 @@ def _read(path: Path, variant: str) -> Trace:
         label for node in nodes for label in (*node.metadata.labels.items(), ("metadata.name", node.name))
     )
     tied = set()
+    devices = DeviceClaims(objects)
     for pod in pods:
         if reason := _reason_to_drop(pod):
             drops[reason] += 1
             continue
         manifest, created = pod.to_dict(), pod.metadata.creation_timestamp
         is_tied = belongs_to_node(pod) or _is_tied(manifest, record, holders)
-        row = record.add_pod(manifest, begin if is_tied or not created else seconds(created))
+        row = _add_pod(record, devices, pod, manifest, begin if is_tied or not created else seconds(created))
         row.state = (pod.status.phase or "pending").casefold()
         row.start = (
             seconds(pod.status.start_time) if pod.status.start_time else row.submit if pod.spec.node_name else None
@@ -85,8 +90,14 @@ def _read(path: Path, variant: str) -> Trace:
         tied |= {id(row)} if is_tied else set()
     # A pod that only one node can run goes first, or the others could take its place.
     record.pods.sort(key=lambda row: id(row) not in tied)
+    record.device_objects = devices.objects()
+    for name, details in devices.node_details():
+        record.node_details[name] |= details
+    kept = [pod for pod in pods if not _reason_to_drop(pod)]
+    warn_of_missing_requests(record, kept)
+    warn_of_autoscalers(record, kept)
     _warn_of_parts(record, pods, nodes)
-    _warn_of_rollouts(record, objects, [pod for pod in pods if not _reason_to_drop(pod)])
+    _warn_of_rollouts(record, objects, kept)
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     if suspended:
@@ -100,6 +111,33 @@ def _read(path: Path, variant: str) -> Trace:
         **provenance(__name__, path),
     }
     return record.trace([(node, {}) for node in nodes], name=variant, manifest=facts)
+
+
+def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: Json, submit: float) -> RecordedPod:
+    """Add a pod with what its status says: its readiness, the resources that it holds, and its devices."""
+    count_resize(pod, manifest)
+    state = _health(pod)
+    claims: list[Json] = []
+    try:
+        claims, allocations = devices.convert(pod, manifest)
+        if allocations:
+            state["allocations"] = allocations
+    except UnusableClaims as reason:
+        hint = "use `ksched snapshot`" if str(reason).endswith("missing") else ""
+        record.warn("dropped-claims", f"resource claims are left out, as {reason}", hint=hint)
+        record.note_unmodelled(pod.spec.node_name, f"the device claims of pod {pod.key} ({reason})")
+    if pod.spec.resource_claims:
+        del manifest["spec"]["resourceClaims"]
+    return record.add_pod(manifest, submit, state=state, claims=claims)
+
+
+def _health(pod: Pod) -> Json:
+    """Return the key ``unready``, with its phase, for a pod that is not ready. A bound one is, unless it says so."""
+    phase = pod.status.phase or (RUNNING if pod.spec.node_name else PENDING)
+    ready = condition_of(pod.status.conditions, "Ready")
+    if phase == RUNNING and (ready is None or ready.status == "True"):
+        return {}
+    return {"unready": phase}
 
 
 def _reason_to_drop(pod: Pod) -> str | None:

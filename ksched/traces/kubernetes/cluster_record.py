@@ -23,6 +23,7 @@ from ksched.traces.build import table_of
 from ksched.traces.jobs.from_jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
+from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
@@ -34,6 +35,7 @@ from ksched.traces.kubernetes.reduction import (
     at,
     canonical,
     dropped_fields,
+    has_restricting_volumes,
     reduced_metadata,
     reduced_spec,
 )
@@ -87,17 +89,35 @@ class ClusterRecord:
         self.changes: Counter[str] = Counter()
         self.warnings: dict[str, ImportWarningRecord] = {}
         """By their texts, since many pods can give the same one."""
+        self.node_details: defaultdict[str, Json] = defaultdict(dict)
+        """By node, further keys of the column ``details``."""
+        self.device_objects: list[Json] = []
         self._keep_selectors = keep_selectors
         self._specs: dict[str, Json] = {}
 
-    def add_pod(self, manifest: Mapping[str, Any], submit: float, *, pinned: bool = False) -> RecordedPod:
+    def add_pod(
+        self,
+        manifest: Mapping[str, Any],
+        submit: float,
+        *,
+        pinned: bool = False,
+        state: Json | None = None,
+        claims: Sequence[Json] = (),
+    ) -> RecordedPod:
         """Add a pod, given as JSON data. It is ``pinned`` to its node if it was created with one.
+
+        ``state`` has further keys of the column ``metadata``, and ``claims`` are its ``resourceClaims`` in the trace.
 
         Raises:
             InputError: Its spec is malformed.
         """
-        given, metadata = manifest.get("spec") or {}, reduced_metadata(manifest)
-        spec, node = reduced_spec(given), given.get("nodeName")
+        given = manifest.get("spec") or {}
+        manifest = allowed({"kind": "Pod", "metadata": manifest.get("metadata"), "spec": given})
+        metadata = reduced_metadata(manifest) | (state or {})
+        spec = reduced_spec(manifest["spec"])
+        if claims:
+            spec["resourceClaims"] = list(claims)
+        node = given.get("nodeName")
         if at(metadata, "owner.kind") in _NODE_BOUND:
             spec, node = unpinned(spec), target_node(given)
         elif pinned and node:
@@ -107,11 +127,20 @@ class ClusterRecord:
             assert isinstance(parsed, Pod)
             self._specs[text] = spec
             self._warn_of_fields("kubelet-field", kubelet_warnings(parsed.spec))
-        self._warn_of_fields("dropped-pod-field", dropped_fields(manifest))
         name, restarts = at(manifest, "metadata.name") or "pod", given.get("restartPolicy") == "Always"
         pod = RecordedPod(name, sys.intern(canonical(metadata)), self._specs[text], restarts, submit, node=node)
         self.pods.append(pod)
+        for warning, constraint in dropped_fields(manifest):
+            self._warn_of_fields("dropped-pod-field", [warning])
+            if constraint and at(metadata, "owner.kind") not in _NODE_BOUND:
+                self.note_unmodelled(node, f"{constraint} of pod {metadata['namespace']}/{name} (not modelled)")
         return pod
+
+    def note_unmodelled(self, node: str | None, constraint: str) -> None:
+        """Note a dropped constraint of a pod on a node. The first in the alphabet is kept, whatever the order."""
+        if node:
+            details = self.node_details[node]
+            details["unmodelled"] = min(constraint, details.get("unmodelled", constraint))
 
     def warn(
         self, kind: str, text: str, *, count: int | None = None, names: Sequence[str] = (), hint: str = ""
@@ -201,6 +230,9 @@ class _Builder:
                     self._node_labels[node] |= more
                 own = f"{name}-{number + 1}" if number else name
                 meta = {**self._metadata[pods[example].metadata], "owner": {"kind": "DaemonSet", "name": own}}
+                meta.pop("unready", None)  # the example stands for the pods of all nodes
+                if is_static:
+                    meta["static"] = True
                 self._metadata[text := canonical(meta)] = meta
                 yield replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
 
@@ -245,17 +277,21 @@ class _Builder:
 
     def _spec(self, pod: RecordedPod) -> SpecColumns:
         meta, spec = self._metadata[pod.metadata], pod.spec
-        reads_metadata = "volumes" in spec or "affinity" in spec or "topologySpreadConstraints" in spec
-        key = id(spec), pod.metadata if reads_metadata else "", "volumes" in spec and pod.node is None
+        has_volumes = has_restricting_volumes(spec)
+        reads_metadata = has_volumes or "affinity" in spec or "topologySpreadConstraints" in spec
+        key = id(spec), pod.metadata if reads_metadata else "", has_volumes and pod.node is None
+        volumes = [volume for volume in spec.get("volumes", ()) if self._is_known(pod, volume)]
         if key not in self._columns:
-            volumes = [one for one in spec.get("volumes", ()) if self._is_known(pod, one)]
             if "priority" not in spec and spec.get("priorityClassName") and not self._classes:
                 self._lacks("PriorityClasses", "pods without a priority have the lowest")
             columns = spec_columns({**spec, "volumes": volumes}, meta.get("labels", {}), self._classes)
-            if '"namespaceSelector":{"' in (columns.template or "") and not self._objects.every("Namespace"):
-                self._lacks("Namespaces", "a namespaceSelector sees only their names")
             self._columns[key] = columns._replace(template=None) if self._drops_selectors else columns
-        return self._columns[key]
+        columns = self._columns[key]
+        if '"namespaceSelector":{"' in (columns.template or "") and not self._objects.every("Namespace"):
+            self._lacks("Namespaces", "a namespaceSelector sees only their names")
+            constraint = f"the namespaceSelector of pod {meta['namespace']}/{pod.name} (Namespaces are missing)"
+            self._record.note_unmodelled(pod.node, constraint)
+        return columns
 
     def _is_known(self, pod: RecordedPod, volume: Json) -> bool:
         """Return whether the record has what decides where a volume can be used, and note its claim if so."""
@@ -264,6 +300,7 @@ class _Builder:
         namespace, claim = self._metadata[pod.metadata]["namespace"], volume[CLAIM].get("claimName", "")
         if missing := self._objects.missing_storage(namespace, claim, is_pending=pod.node is None):
             self._lacks(missing, "pods are placed without the zones of their volumes")
+            self._record.note_unmodelled(pod.node, f"the volumes of pod {namespace}/{pod.name} ({missing} are missing)")
             return False
         self._claims.append((namespace, claim))
         return True
@@ -294,8 +331,8 @@ class _Builder:
         if node_events:
             tables["node_events"] = _event_table(node_events, trace)
         namespaces = (meta["namespace"] for meta in self._metadata.values())
-        objects = [*self._objects.needed(namespaces, self._claims), *self._owners()]
-        if any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
+        objects = [*self._objects.needed(namespaces, self._claims), *self._owners(), *self._record.device_objects]
+        if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
@@ -361,7 +398,8 @@ class _Builder:
                 metadata=node.metadata.replaced(labels=node.metadata.labels | self._node_labels[node.name])
             )
             csi_node = self._objects.get("CSINode", "", node.name) if self._claims else None
-            rows.append({**node_extras(labelled), "details": node_details(node, images, csi_node)})
+            details = node_details(node, images, csi_node, self._record.node_details[node.name])
+            rows.append({**node_extras(labelled), "details": details})
         for name in rows[0]:
             nodes = with_column(nodes, name, [row[name] for row in rows])
         return nodes

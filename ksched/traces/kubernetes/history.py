@@ -20,7 +20,7 @@ from ksched.objects import Node
 from ksched.objects.manifests import parse
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.node_rows import node_differences, usable_node
-from ksched.traces.kubernetes.reduction import Json, at, namespace_of
+from ksched.traces.kubernetes.reduction import Json, at, has_restricting_volumes, namespace_of
 from ksched.traces.kubernetes.states import END_STATES, bound_at, finished_at, node_essence, node_state, requests_of
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.trace import Trace
@@ -234,7 +234,7 @@ class History:
         row = pod.row
         if pod.created >= self.begin or row.submit > self.begin:
             return row.submit, True, True, row.submit
-        is_free = row.spec.keys().isdisjoint(("volumes", "nodeSelector", "affinity"))
+        is_free = row.spec.keys().isdisjoint(("nodeSelector", "affinity")) and not has_restricting_volumes(row.spec)
         return row.submit, row.start != row.submit, is_free, pod.created
 
 

@@ -18,8 +18,8 @@ _CLUSTER_SCOPED = ("Namespace", "PriorityClass", "PersistentVolume", "StorageCla
 _PER_POD_LABELS = ("controller-revision-hash", "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
 EXPORT = (
     "use `ksched snapshot`, or: kubectl get nodes,pods,namespaces,services,replicasets,statefulsets,daemonsets,"
-    "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes "
-    "-A -o json > cluster.json"
+    "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes,"
+    "horizontalpodautoscalers -A -o json > cluster.json"
 )
 """How to get a whole dump. It names every kind, since the new file replaces the old one."""
 
@@ -61,7 +61,7 @@ class Inventory:
 
     def add(self, manifest: Mapping[str, Any]) -> None:
         """Add or replace an object. Kinds that no import reads are ignored."""
-        if not is_needed(manifest):
+        if not is_needed(manifest) and manifest.get("kind") != "HorizontalPodAutoscaler":
             return
         kind = manifest["kind"]
         self.has_queues |= _has_queue(manifest)
@@ -124,8 +124,22 @@ class Inventory:
         return None if self._objects["StorageClass"] else "StorageClasses"
 
     def needed(self, namespaces: Iterable[str], claims: Iterable[tuple[str, str]]) -> Iterator[Json]:
-        """Yield the objects, other than owners, that affect the pods of these namespaces, which use these claims."""
-        used = dict.fromkeys(namespaces)
+        """Yield the objects, other than owners, that affect the pods of these namespaces, which use these claims.
+
+        A bound volume with node affinity counts even if no pod mounts it, since its data may be on a node.
+        """
+        located = {
+            volume["metadata"]["name"]
+            for volume in self.every("PersistentVolume")
+            if at(volume, "spec.nodeAffinity") and _is_bound(volume)
+        }
+        holders = [
+            key
+            for key, claim in self._objects["PersistentVolumeClaim"].items()
+            if at(claim, "spec.volumeName") in located
+        ]
+        claims = [*claims, *holders]
+        used = dict.fromkeys([*namespaces, *(namespace for namespace, _ in holders)])
         for name in used:
             yield self.get("Namespace", "", name) or {
                 "apiVersion": "v1",
@@ -135,9 +149,13 @@ class Inventory:
         for service in self.every("Service"):
             if namespace_of(service) in used and at(service, "spec.selector"):
                 yield {**_unowned(service), "spec": {**service["spec"], "clusterIP": "None"}}
-        yield from (_unowned(budget) for budget in self.every("PodDisruptionBudget") if namespace_of(budget) in used)
+        yield from (
+            _unowned(obj)
+            for obj in self.every("PodDisruptionBudget", "HorizontalPodAutoscaler")
+            if namespace_of(obj) in used
+        )
         found = [claim for key in dict.fromkeys(claims) if (claim := self.get("PersistentVolumeClaim", *key))]
-        bound = {at(claim, "spec.volumeName") for claim in found}
+        bound = located | {at(claim, "spec.volumeName") for claim in found}
         if found:
             yield from map(_unowned, self.every("StorageClass", "CSIDriver"))
         if None in bound:
@@ -148,6 +166,12 @@ class Inventory:
             elif None in bound and at(volume, "status.phase") in (None, "Pending", "Available"):
                 yield {**_unowned(volume), "status": {"phase": "Available"}}
         yield from map(_unowned, found)
+
+
+def _is_bound(volume: Json) -> bool:
+    if phase := at(volume, "status.phase"):
+        return bool(phase == "Bound")
+    return bool(at(volume, "spec.claimRef"))
 
 
 def _unowned(obj: Json) -> Json:

@@ -10,6 +10,7 @@ from ksched.objects.gpu import GPU_RESOURCES, node_devices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amount
 from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
 from ksched.traces.nodes import CORDON_TAINT
 from ksched.traces.schema import NodeEventKind
@@ -63,8 +64,8 @@ def node_extras(node: Node) -> Json:
     return {"extended": extended_resources(_allocatable(node)), "labels": labels or None, "taints": taints or None}
 
 
-def node_details(node: Node, images: Container[str], csi_node: Json | None) -> str:
-    """Return a node's column ``details``, with those of its images that are among ``images``."""
+def node_details(node: Node, images: Container[str], csi_node: Json | None, more: Json) -> str:
+    """Return a node's column ``details``, with those of its images that are among ``images``, and ``more`` keys."""
     status, hostname = node.status, node.metadata.labels.get(HOSTNAME_LABEL)
     used = [
         {"names": [n for n in image.names if n in images], "sizeBytes": image.size_bytes} for image in status.images
@@ -72,13 +73,14 @@ def node_details(node: Node, images: Container[str], csi_node: Json | None) -> s
     drivers = at(csi_node, "spec.drivers") or ()
     details = {
         "hostname": None if hostname == node.name else hostname,
+        "annotations": picked(node.metadata.annotations, DISRUPTION_ANNOTATIONS),
         "gpuResource": next((name for name in GPU_RESOURCES if _allocatable(node).get(name)), None),
         "kubeletVersion": status.node_info and status.node_info.kubelet_version,
         "images": [image for image in used if image["names"]],
         "declaredFeatures": list(status.declared_features),
         "csiDrivers": [picked(driver, ("name", "topologyKeys", "allocatable")) for driver in drivers],
     }
-    return canonical(picked(details, details))
+    return canonical(picked(details, details) | more)
 
 
 def node_differences(old: Node, new: Node) -> Iterator[dict[str, Any]]:

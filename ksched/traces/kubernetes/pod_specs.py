@@ -42,6 +42,7 @@ def spec_columns(spec: Json, labels: Mapping[str, str], classes: Sequence[Priori
     parsed = merge_label_keys(with_priority(pod, classes)).spec
     asked, gpu, complete = pod_requests(parsed), gpu_request(parsed), reduced_spec(parsed.to_dict())
     template = _without_label_keys(picked(complete, _TEMPLATE_FIELDS))
+    template |= picked(spec, ["resourceClaims"])
     if parsed.preemption_policy == "Never" and parsed.priority is not None:
         template["preemptionPolicy"] = "Never"
     requests = {

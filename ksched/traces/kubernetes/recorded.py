@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -13,10 +14,12 @@ import pyarrow.compute as pc
 
 from ksched.errors import InputError
 from ksched.objects import DaemonSet, KubeObject, Node, OwnerReference, Pod, allocatable_amounts, pod_requests
+from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.core.pod import PodStatus
 from ksched.objects.daemons import DaemonNodes, daemon_tolerations
 from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
-from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
@@ -38,6 +41,18 @@ def require_nodes(trace: Trace) -> None:
         raise InputError("holds no Nodes", where=where, hint=EXPORT)
 
 
+def unmodelled_constraints(trace: Trace) -> dict[str, str]:
+    """Name, by node, a constraint of one of its pods that the import dropped and that could change its pool's size.
+
+    An example is ``the device claims of pod ml/llm-0 (ResourceSlices are missing)``.
+    """
+    constraints = {}
+    for row in trace.nodes.select(["name", "details"]).to_pylist():
+        if constraint := json.loads(row["details"] or "{}").get("unmodelled"):
+            constraints[row["name"]] = constraint
+    return constraints
+
+
 def workload_titles(trace: Trace) -> list[str]:
     """Name each workload for a message: ``Deployment shop/web``."""
     rows = trace.workloads.select(["workload_id", "name", "source_meta"]).to_pylist()
@@ -50,11 +65,29 @@ def workload_titles(trace: Trace) -> list[str]:
 
 @per_trace
 def recorded_objects(trace: Trace) -> tuple[KubeObject, ...]:
-    """Parse the table ``objects``."""
+    """Parse the table ``objects``, without the autoscalers, which must not act in a replay."""
+    return tuple(
+        parse(manifest, where=where, lenient=True)
+        for manifest, where in _manifests(trace)
+        if manifest.get("kind") != HorizontalPodAutoscaler.KIND
+    )
+
+
+def recorded_autoscalers(trace: Trace) -> list[HorizontalPodAutoscaler]:
+    """List the HorizontalPodAutoscalers of a dump, with their targets and bounds."""
+    return [
+        HorizontalPodAutoscaler.model_validate(manifest)
+        for manifest, _ in _manifests(trace)
+        if manifest.get("kind") == HorizontalPodAutoscaler.KIND
+    ]
+
+
+def _manifests(trace: Trace) -> Iterator[tuple[dict[str, Any], str]]:
     table = trace.table("objects")
-    texts = table["manifest"].to_pylist() if table is not None else []
-    places = (f"{trace.where}: objects, row {row + 1}" for row in range(len(texts)))
-    return tuple(parse(_json(text, at), where=at, lenient=True) for text, at in zip(texts, places, strict=True))
+    if table is not None:
+        for number, text in enumerate(table["manifest"].to_pylist(), 1):
+            where = f"{trace.where}: objects, row {number}"
+            yield _json(text, where), where
 
 
 def _json(text: str, where: str) -> dict[str, Any]:
@@ -85,11 +118,18 @@ class Origins:
         owners = [] if table is None else table.filter(pc.is_in(table["kind"], pa.array(SERVICE_OWNERS)))["manifest"]
         self._stored = {json.loads(text.as_py())["metadata"].get("uid") for text in owners}
 
+    def metadata(self, row: int) -> dict[str, Any]:
+        """Parse the column ``metadata`` of a row of ``pods``."""
+        code = self.code.item(row)
+        if code < 0:
+            return {}
+        return _json(self._texts[code].as_py(), self._where)
+
     def of(self, row: int) -> Origin | None:
         """Return the origin of a row of ``pods``."""
         code = self.code.item(row)
         if code >= 0 and code not in self._parsed:
-            meta = _json(self._texts[code].as_py(), self._where)
+            meta = self.metadata(row)
             namespace, owner = meta.get("namespace", DEFAULT_NAMESPACE), meta.get("owner", {})
             kind = owner.get("kind")
             uid = recorded_uid(kind, namespace, owner.get("name"))
@@ -104,6 +144,30 @@ class Origins:
 def origins_of(trace: Trace) -> Origins:
     """Return the cached origins of a trace's pods."""
     return Origins(trace)
+
+
+def as_recorded(trace: Trace, row: int, pod: Pod) -> Pod:
+    """Give the pod of a row what a drain reads and a replay cannot have: its controller, phase and readiness.
+
+    A static pod, which a replay runs through a DaemonSet, gets its mirror annotation and its node as the controller.
+    """
+    recorded = origins_of(trace).metadata(row)
+    metadata = pod.metadata
+    owner = recorded.get("owner")
+    if recorded.get("static"):
+        owner = {"apiVersion": "v1", "kind": "Node", "name": pod.spec.node_name}
+        metadata = metadata.replaced(annotations=metadata.annotations | {MIRROR_POD: "true"}, owner_references=())
+    if owner and not metadata.owner_references:
+        uid = recorded_uid(owner.get("kind"), pod.namespace, owner.get("name"))
+        reference = OwnerReference.model_validate({**owner, "uid": uid, "controller": True})
+        metadata = metadata.replaced(owner_references=(reference,))
+    return pod.replaced(metadata=metadata, status=_status(recorded.get("unready")))
+
+
+@cache
+def _status(unready_phase: str | None) -> PodStatus:
+    ready = {"type": "Ready", "status": str(unready_phase is None)}
+    return PodStatus.model_validate({"phase": unready_phase or RUNNING, "conditions": [ready]})
 
 
 class Daemon(NamedTuple):
@@ -168,7 +232,11 @@ def daemon_pods(daemons: Sequence[Daemon], nodes: Sequence[Node]) -> Iterator[tu
                 yield daemon, node, None
                 continue
             left.subtract(asked)
-            annotations = {WORKLOAD_ANNOTATION: daemon.workload, COMPLETION_INDEX: str(number)}
+            annotations = {
+                **template.metadata.annotations,
+                WORKLOAD_ANNOTATION: daemon.workload,
+                COMPLETION_INDEX: str(number),
+            }
             metadata = blank.metadata.replaced(name=f"{owner.name}-{node.name}"[:253], annotations=annotations)
             yield daemon, node, blank.replaced(metadata=metadata, spec=spec.replaced(node_name=node.name))
 

@@ -1,6 +1,6 @@
-"""Reduce the manifests of Kubernetes objects to the fields that scheduling depends on.
+"""Reduce the manifests of Kubernetes objects to what a trace holds.
 
-Environments, commands, addresses and references to secrets never reach a trace.
+That is a part of what :mod:`ksched.traces.kubernetes.allowed_fields` lets through: a snapshot also serves ``explain``.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Any
 from ksched.objects.core.volume_claims import BIND_COMPLETED
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
+from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS, allowed
 
 Json = dict[str, Any]
 CLAIM = "persistentVolumeClaim"
@@ -25,12 +26,7 @@ _VOLUME_SOURCES = (
     *(CLAIM, "awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "image", "iscsi"),
     *("portworxVolume", "rbd", "vsphereVolume"),
 )
-_POD_ANNOTATIONS = (
-    "cluster-autoscaler.kubernetes.io/safe-to-evict",
-    "descheduler.alpha.kubernetes.io/evict",
-    "karpenter.sh/do-not-disrupt",
-)
-_OBJECT_FIELDS = {
+_OBJECT_FIELDS: dict[str, tuple[str, ...]] = {
     "Namespace": (),
     "PriorityClass": ("value", "globalDefault", "preemptionPolicy"),
     "Service": ("spec.selector",),
@@ -40,7 +36,13 @@ _OBJECT_FIELDS = {
     "DaemonSet": ("spec.selector", "spec.template.spec.affinity"),
     "Deployment": (),
     "Job": (),
-    "PodDisruptionBudget": ("spec", "status.disruptionsAllowed"),
+    "PodDisruptionBudget": (
+        "spec",
+        "status.disruptionsAllowed",
+        "status.currentHealthy",
+        "status.desiredHealthy",
+        "status.expectedPods",
+    ),
     "PersistentVolumeClaim": (
         *("spec.accessModes", "spec.resources", "spec.selector", "spec.storageClassName", "spec.volumeMode"),
         "spec.volumeName",
@@ -52,7 +54,10 @@ _OBJECT_FIELDS = {
     "CSIStorageCapacity": ("storageClassName", "nodeTopology", "capacity", "maximumVolumeSize"),
 }
 KINDS = frozenset(_OBJECT_FIELDS)
-"""The kinds beside nodes and pods that an import reads."""
+"""The kinds beside nodes and pods that every import reads."""
+_OBJECT_FIELDS["HorizontalPodAutoscaler"] = ("spec",)  # only of a dump: a history has the pods that it added
+_SCORING_PROFILES = ("gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler")
+"""Vendors' names for kube-scheduler with its usual filters."""
 _OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")
 
 
@@ -92,18 +97,21 @@ def reduced_metadata(pod: Mapping[str, Any]) -> Json:
     """Return the value of the column ``metadata`` for a pod."""
     meta = pod.get("metadata") or {}
     labels = {key: value for key, value in (meta.get("labels") or {}).items() if key != POD_GROUP_LABEL}
-    annotations = picked(meta.get("annotations"), _POD_ANNOTATIONS)
+    annotations = picked(meta.get("annotations"), DISRUPTION_ANNOTATIONS)
     found = {"namespace": namespace_of(pod), "labels": labels, "annotations": annotations, "owner": controller_of(pod)}
     return picked(found, found)
 
 
 def reduced_spec(spec: Mapping[str, Any]) -> Json:
-    """Keep a pod's placement constraints, the volumes that restrict it, and the requests of its containers."""
+    """Keep a pod's placement constraints, its requests, and the volumes that restrict it or hold local data."""
     kept = picked(spec, _SPEC_FIELDS)
     for field in ("containers", "initContainers"):
         kept[field] = [_container(one, spec, f"{field[0]}{i}") for i, one in enumerate(spec.get(field) or ())]
-    volumes = [_without_secrets(picked(volume, _VOLUME_SOURCES)) for volume in spec.get("volumes") or ()]
-    kept["volumes"] = [{"name": f"v{number}", **source} for number, source in enumerate(filter(None, volumes))]
+    kept["volumes"] = [
+        {"name": volume.get("name") or f"v{number}", **source}
+        for number, volume in enumerate(spec.get("volumes") or ())
+        if (source := _volume_source(volume))
+    ]
     return picked(kept, kept)
 
 
@@ -117,30 +125,39 @@ def _container(container: Mapping[str, Any], spec: Mapping[str, Any], name: str)
     return {"name": name, "image": "unknown", **own, **picked(more, more)}
 
 
-def _without_secrets(value: Any) -> Any:
-    if not isinstance(value, Mapping):
-        return value
-    private = ("chapAuthDiscovery", "chapAuthSession", "volumeAttributes")
-    return {k: _without_secrets(v) for k, v in value.items() if not k.endswith("ecretRef") and k not in private}
+def _volume_source(volume: Mapping[str, Any]) -> Json:
+    if volume.get("emptyDir") is not None:
+        return {"emptyDir": picked(volume["emptyDir"], ["medium"])}
+    return picked(volume, (*_VOLUME_SOURCES, "hostPath"))
 
 
-def dropped_fields(pod: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a warning for each field of a pod that kube-scheduler acts on and a trace does not keep."""
+def has_restricting_volumes(spec: Mapping[str, Any]) -> bool:
+    """Return whether a pod has a volume that some nodes may be unable to provide."""
+    return any(picked(volume, _VOLUME_SOURCES) for volume in spec.get("volumes", ()))
+
+
+def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
+    """Yield a warning for each field of a pod that kube-scheduler acts on and a trace does not keep.
+
+    It comes with a name for the field if that may restrict the pod's nodes, and not only the time of its start.
+    """
     spec = pod.get("spec") or {}
     if spec.get("resourceClaims"):
-        yield "resource claims are left out: pods are placed without their devices"
+        yield "resource claims are left out: pods are placed without their devices", "the device claims"
     if any(volume.get("ephemeral") is not None for volume in spec.get("volumes") or ()):
-        yield "ephemeral volumes are left out: they count against no limit of a node"
+        yield "ephemeral volumes are left out: they count against no limit of a node", "the ephemeral volumes"
     if spec.get("schedulingGates"):
-        yield "scheduling gates are left out: gated pods ask for a node at once"
+        yield "scheduling gates are left out: gated pods ask for a node at once", None
     if (name := spec.get("schedulerName") or DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
-        yield f"schedulerName {name} is left out: the policy under test places these pods too"
+        constraint = None if name in _SCORING_PROFILES else f"the scheduler {name}"
+        yield f"schedulerName {name} is left out: the policy under test places these pods too", constraint
     if spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in (at(pod, "metadata.labels") or ()):
-        yield "pod groups are left out: their members are scheduled one by one"
+        yield "pod groups are left out: their members are scheduled one by one", None
 
 
 def reduced_object(manifest: Mapping[str, Any]) -> Json:
-    """Reduce an object of one of :data:`KINDS`."""
+    """Reduce an object of one of :data:`KINDS`, or a HorizontalPodAutoscaler."""
+    manifest = allowed(manifest)
     meta, kind = manifest.get("metadata") or {}, manifest["kind"]
     more = {"annotations": picked(meta.get("annotations"), _OBJECT_ANNOTATIONS)}
     kept = {**picked(manifest, ("apiVersion", "kind")), "metadata": picked(meta, ("name", "namespace", "labels"))}
@@ -152,7 +169,7 @@ def reduced_object(manifest: Mapping[str, Any]) -> Json:
             target = kept
             for parent in parents:
                 target = target.setdefault(parent, {})
-            target[last] = _without_secrets(value) if kind == "PersistentVolume" else value
+            target[last] = value
     if kind == "PersistentVolumeClaim" and at(kept, "spec.volumeName"):
         more["annotations"][BIND_COMPLETED] = "yes"
         kept["status"] = {"phase": "Bound"}

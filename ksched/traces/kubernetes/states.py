@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
+from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
 from ksched.traces.kubernetes.cluster_record import seconds
 from ksched.traces.kubernetes.reduction import Json, at, picked
 
@@ -59,10 +60,13 @@ def node_state(node: Mapping[str, Any]) -> Json:
     status = picked(node.get("status"), ("allocatable", "capacity", "images", "declaredFeatures"))
     if version := at(node, "status.nodeInfo.kubeletVersion"):
         status["nodeInfo"] = {"kubeletVersion": version}
+    metadata = picked(node["metadata"], (*IDENTITY, "labels"))
+    if annotations := picked(node["metadata"].get("annotations"), DISRUPTION_ANNOTATIONS):
+        metadata["annotations"] = annotations
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": picked(node["metadata"], (*IDENTITY, "labels")),
+        "metadata": metadata,
         "spec": {key: value for key, value in picked(node.get("spec"), ("taints", "unschedulable")).items() if value},
         "status": status,
     }
