@@ -65,12 +65,17 @@ class SchedulerCache:
             self.table.remove_pod(uid)
         self.table.add_pod(PodView(pod), node_name)
 
-    def confirm(self, pods: Sequence[PodView]) -> None:
-        """Confirm the assumption of pods whose views already show them as bound."""
-        for pod in pods if self._assumed else ():
-            self._assumed.pop(pod.uid, None)
+    def confirm(self, pods: PodView | Sequence[PodView] = (), *, pod: PodView | None = None) -> None:
+        """Confirm the assumption of one ``pod`` or several ``pods``, whose views already show them as bound."""
+        if isinstance(pods, PodView):
+            pods = (pods,)
+        if pod is not None:
+            pods = (*pods, pod)
+        if self._assumed:
+            for bound in pods:
+                self._assumed.pop(bound.uid, None)
         index = self.table.index
-        self.table.renewed.touch_many([index[pod.node_name] for pod in pods])
+        self.table.renewed.touch_many([index[bound.node_name] for bound in pods])
 
     def update_pod(self, pod: Pod) -> None:
         """Apply a change that affects the table's columns (labels, requests, deletion)."""
