@@ -12,6 +12,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
 
+NO_DEBUGGER = "a worker process has no terminal for a debugger; use -j 1, or ksched.evaluate(..., jobs=1)"
+
 
 class KschedError(Exception):
     """Base of every error whose message alone tells a user what to do."""

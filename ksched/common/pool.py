@@ -13,22 +13,36 @@ import signal
 import sys
 import threading
 import time
-import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from multiprocessing.connection import wait
 from multiprocessing.context import SpawnContext, SpawnProcess
+from multiprocessing.util import Finalize
 from types import ModuleType
 from typing import Any, NamedTuple, Self, TypeVar
 
 from ksched.common import worker_loop
-from ksched.common.worker_loop import EXITED, EXPIRED, PROGRESS, RAISED, READY, STARTED, Prepared, Report, Rules, Task
+from ksched.common.process_tree import kill_tree
+from ksched.common.worker_loop import (
+    EXITED,
+    EXPIRED,
+    PROGRESS,
+    RAISED,
+    READY,
+    STARTED,
+    Countdown,
+    Prepared,
+    Report,
+    Rules,
+    Task,
+)
 from ksched.errors import InputError
 
 Key = TypeVar("Key")
 _POLL_S = 0.2
 _GRACE_S = 1.0
 """Time for a worker to say where it was when it reached the time limit."""
+_INTERRUPTED_EXIT_S = 0.3
 _starting = threading.Lock()
 
 
@@ -86,13 +100,38 @@ class Worker:
         self._is_ready, self._is_first = False, True
         self._waiting: tuple[bytes, float | None] | None = None
         self._seconds: float | None = None
-        self._deadline: float | None = None
+        self._limit: Countdown | None = None
         self._busy_pids: list[int] = []
-        self.stop = weakref.finalize(self, _kill, self._process, self.connection, self._busy_pids, os.getpid())
+        self._is_exiting = False
+        # Unlike weakref.finalize, this is certain to run before multiprocessing terminates its daemons at exit.
+        self.stop = Finalize(self, _stop, (self._process, self.connection, self._busy_pids), exitpriority=0)
+        """Call it to let the worker exit, and wait for that. A busy one is killed."""
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the worker is neither exiting nor stopped."""
+        return not self._is_exiting and self.stop.still_active()
+
+    def dismiss(self) -> None:
+        """Ask an idle worker to exit, without waiting for it."""
+        self._is_exiting = True
+        _dismiss(self.connection)
+
+    def join(self, seconds: float) -> None:
+        """Wait for the worker to exit, for at most ``seconds``."""
+        self._process.join(seconds)
+
+    def kill(self) -> None:
+        """End the worker at once, with its subprocesses."""
+        if self.stop.still_active():
+            _kill(self._process, self._busy_pids)
+            self.stop()
 
     def submit(self, task: Task, seconds: float | None) -> None:
         """Send a task as soon as the worker is ready. Its time limit counts from when it starts."""
-        self._waiting, self._seconds, self._deadline = (pickle.dumps(task), seconds), seconds, None
+        self._waiting = (pickle.dumps(task), seconds)
+        self._seconds = seconds
+        self._limit = None
         self._send_waiting()
 
     def _send_waiting(self) -> None:
@@ -104,7 +143,7 @@ class Worker:
     def is_usable(self) -> bool:
         """Return whether an idle worker can take a task. If it is ready, it sends nothing unless it died."""
         try:
-            return self.stop.alive and not (self._is_ready and self.connection.poll())
+            return self.is_active and not (self._is_ready and self.connection.poll())
         except OSError:
             return False
 
@@ -117,8 +156,10 @@ class Worker:
             kind, value, is_last = EXITED, self._process.exitcode, True
             if self._busy_pids not in ([], [self._process.pid]):
                 value = None  # not the fork that had the task, but its parent
-        if is_last:
-            self.stop()
+            self._busy_pids.clear()  # they have ended, so their numbers may be reused
+        self._is_exiting = is_last
+        if is_last and kind in (EXPIRED, EXITED):
+            self.kill()
         if not self._is_ready and kind != READY:
             hint = "see their output above, or use -j 1 to run in this process"
             raise value if kind == RAISED else InputError("worker processes crashed during start-up", hint=hint)
@@ -127,7 +168,7 @@ class Worker:
             self._send_waiting()
         elif kind == STARTED:
             self._busy_pids[:], self._is_first = value[:1], value[1] == 1
-            self._deadline = None if self._seconds is None else time.monotonic() + self._seconds + _GRACE_S
+            self._limit = None if self._seconds is None else Countdown(self._seconds + _GRACE_S)
         elif kind == PROGRESS:
             on_progress(*value)
         else:
@@ -139,19 +180,37 @@ class Worker:
 
     def overdue(self) -> Reply | None:
         """Kill a worker whose task is past its limit and lets no other thread run."""
-        if self._seconds is None or self._deadline is None or time.monotonic() < self._deadline:
+        if self._seconds is None or self._limit is None or not self._limit.is_over():
             return None
-        self.stop()
+        self.kill()
         return Reply(failure=worker_loop.too_slow(self._seconds), is_expired=True, is_first=self._is_first)
 
 
-def _kill(process: SpawnProcess, connection: Any, busy_pids: list[int], owner: int) -> None:
-    if os.getpid() == owner:
-        for pid in (*busy_pids, process.pid):
-            worker_loop.kill_group(pid or 0)
-        process.kill()
-        process.join()
+def _dismiss(connection: Any) -> None:
+    # Closing the connection would not do: a fork of this process may hold a copy of it.
+    with suppress(OSError):
+        connection.send(None)
+
+
+def _stop(process: SpawnProcess, connection: Any, busy_pids: list[int]) -> None:
+    try:
+        if not busy_pids and process.is_alive():
+            _dismiss(connection)
+            process.join(worker_loop.EXIT_S)
+    finally:
+        _kill(process, busy_pids)
         connection.close()
+
+
+def _kill(process: SpawnProcess, busy_pids: list[int]) -> None:
+    if process.pid is not None and process.is_alive():
+        kill_tree(process.pid)
+        process.kill()
+    else:
+        for pid in set(busy_pids) - {process.pid}:  # a fork that has outlived its parent
+            kill_tree(pid)
+    busy_pids.clear()
+    process.join()
 
 
 def _death(code: int | None) -> str:
@@ -174,6 +233,7 @@ class Pool:
     def __init__(self, prepare: Callable[[], Prepared], rules: Rules | None = None) -> None:
         self._prepare, self._rules = pickle.dumps(prepare), rules or Rules()
         self._idle: list[Worker] = []
+        self._exiting: list[Worker] = []
         self._lock, self._owner = threading.Lock(), os.getpid()
 
     def affinities(self) -> list[str]:
@@ -183,14 +243,20 @@ class Pool:
     def submit(self, task: Task, *, time_limit_s: float | None = None, affinity: str = "") -> Worker:
         """Give a task to an idle worker, preferably one that had a task of this ``affinity``, or to a new one."""
         with self._lock:
-            if self._owner != os.getpid():  # forked: those workers answer the parent
-                self._owner, self._idle = os.getpid(), []
+            self._forget_inherited()
             self._idle = sorted(filter(Worker.is_usable, self._idle), key=lambda one: one.affinity == affinity)
             worker = self._idle.pop() if self._idle else None
         worker = worker or Worker(self._prepare, self._rules)
         worker.affinity = affinity
         worker.submit(task, time_limit_s)
         return worker
+
+    def _forget_inherited(self) -> None:
+        """Drop the workers after a fork of this process, since they answer its parent."""
+        if self._owner != os.getpid():
+            self._owner = os.getpid()
+            self._idle = []
+            self._exiting = []
 
     def wait(self, busy: Iterable[Worker], on_progress: Report = lambda *_: None) -> list[tuple[Worker, Reply]]:
         """Wait briefly, and return the workers whose tasks have ended. They are idle again."""
@@ -199,7 +265,11 @@ class Pool:
         replies = {one: one.read(on_progress) if one.connection in readable else one.overdue() for one in workers}
         ended = [(worker, reply) for worker, reply in replies.items() if reply is not None]
         with self._lock:
-            self._idle += [worker for worker, _ in ended if worker.stop.alive]
+            self._idle += [worker for worker, _ in ended if worker.is_active]
+            self._exiting += [worker for worker, _ in ended if not worker.is_active]
+            # A worker exits while its replacement starts, and is collected when that one has ended too.
+            while ended and len(self._exiting) > len(workers):
+                self._exiting.pop(0).stop()
         return ended
 
     def map(
@@ -224,17 +294,27 @@ class Pool:
                         busy[self.submit(task, time_limit_s=time_limit_s)] = key, task
         finally:
             for worker in busy:
-                worker.stop()
+                worker.kill()
 
-    def close(self) -> None:
-        """Stop the idle workers."""
+    def close(self, *, is_interrupted: bool = False) -> None:
+        """Let the idle workers exit, and wait for them; only briefly after Ctrl-C."""
         with self._lock:
-            idle, self._idle = self._idle, []
-        for worker in idle:
-            worker.stop()
+            self._forget_inherited()
+            workers = [*self._idle, *self._exiting]
+            self._idle = []
+            self._exiting = []
+        deadline = time.monotonic() + (_INTERRUPTED_EXIT_S if is_interrupted else worker_loop.EXIT_S)
+        try:
+            for worker in workers:
+                worker.dismiss()
+            for worker in workers:
+                worker.join(max(deadline - time.monotonic(), 0))
+        finally:
+            for worker in workers:
+                worker.kill()
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, kind: object, error: object, traceback: object) -> None:
+        self.close(is_interrupted=isinstance(error, KeyboardInterrupt))

@@ -5,6 +5,7 @@ This module imports no library, so that a worker can set its environment before 
 
 from __future__ import annotations
 
+import atexit
 import gc
 import mmap
 import multiprocessing
@@ -20,12 +21,19 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
+from ksched.common.process_tree import adopt_orphans, kill_descendants
+from ksched.common.worker_exit import ForkExit, flush_files, flush_output
+from ksched.errors import NO_DEBUGGER
+
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
 READY, STARTED, PROGRESS, RETURNED, RAISED, EXPIRED, EXITED = range(7)
 """The kinds of message that a worker sends, each with a value and whether the worker ends after it."""
+EXIT_S = 5.0
+"""Time for a worker to exit, after which it is killed."""
 _WATCH_S = 0.1
+_LONGEST_IDLE_S = 0.5
 _PACKAGE = Path(__file__).parents[1]
 _CRASHED, _RETIRED, _STOPPED = range(3)
 """How a fork ended."""
@@ -58,6 +66,26 @@ Task = Callable[[Any, Report], Any]
 """Called with the worker's context, and a function that passes its arguments on to the caller as progress."""
 
 
+class Countdown:
+    """A time limit that does not run while this process is stopped, as by Ctrl-Z. Poll it several times a second."""
+
+    def __init__(self, seconds: float) -> None:
+        self.seconds = seconds
+        self._elapsed = 0.0
+        self._wall = time.monotonic()
+        self._cpu = time.process_time()
+
+    def is_over(self) -> bool:
+        """Return whether the time is used up."""
+        wall = time.monotonic()
+        cpu = time.process_time()
+        # A long gap between two polls, in which no thread computed, was a stop.
+        self._elapsed += min(wall - self._wall, cpu - self._cpu + _LONGEST_IDLE_S)
+        self._wall = wall
+        self._cpu = cpu
+        return self._elapsed > self.seconds
+
+
 def too_slow(seconds: float) -> str:
     """Build the error message for a candidate that exceeded its time limit."""
     return f"the candidate exceeded the time limit of {seconds:g} s"
@@ -71,12 +99,14 @@ def plugin_location(frames: traceback.StackSummary) -> str:
 
 
 def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
-    """Call the pickled function ``prepare``, and execute tasks until the connection ends."""
+    """Call the pickled function ``prepare``, and execute tasks until the caller sends None or is gone."""
     os.environ.update(rules.environment)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the caller handles Ctrl-C
     multiprocessing.current_process().daemon = False  # or tasks could not start processes
-    if sys.platform != "win32":
-        os.setsid()  # so that whatever a task starts can be killed with it
+    adopt_orphans()
+    atexit.register(kill_descendants)  # before the handlers of tasks, so that it runs after them
+    if not os.environ.get("PYTHONBREAKPOINT"):  # it may name a remote debugger
+        sys.breakpointhook = _refuse_breakpoint
     try:
         prepared: Prepared = pickle.loads(prepare)()
     except Exception as error:
@@ -87,6 +117,11 @@ def serve(caller: Connection, rules: Rules, prepare: bytes) -> None:
         _fork_for_tasks(caller, rules, prepared.context)
     else:
         _TaskLoop(caller, rules, prepared.context).run()
+        flush_files()
+
+
+def _refuse_breakpoint(*args: object, **kwargs: object) -> NoReturn:
+    raise RuntimeError(NO_DEBUGGER)
 
 
 def _can_fork() -> bool:
@@ -96,10 +131,11 @@ def _can_fork() -> bool:
     return False
 
 
-def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> None:
+def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> NoReturn:
     """Keep one fork at a time, which uses the connection, and report it if it dies."""
     if sys.platform == "win32":
         raise NotImplementedError
+    flush_files()  # or a fork could write their buffers again
     gc.collect()
     gc.freeze()  # a collection in a fork would copy every page
     ending = mmap.mmap(-1, 1)
@@ -107,71 +143,88 @@ def _fork_for_tasks(caller: Connection, rules: Rules, context: Any) -> None:
         ending[0] = _CRASHED
         if (pid := os.fork()) == 0:
             try:
-                os.setpgid(0, 0)
                 _TaskLoop(caller, rules, context, ending).run()
+                os._exit(0)
             finally:
                 os._exit(1)
         code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-        kill_group(pid)
+        kill_descendants()
         if ending[0] == _CRASHED:
             try:
                 caller.send((EXITED, code, False))
             except OSError:
-                return
-
-
-def kill_group(pid: int) -> None:
-    """Kill the process group that a process leads. Windows has none."""
-    if sys.platform != "win32":
-        with suppress(OSError):
-            os.killpg(pid, signal.SIGKILL)
+                break
+    # No code of the user has run here, so there is nothing to gain from Python's slow teardown.
+    atexit._run_exitfuncs()
+    os._exit(0)
 
 
 class _TaskLoop:
-    """Executes tasks in the main thread. A second thread watches the time limit and the caller's process."""
+    """Executes tasks in the main thread. A second thread watches the time limit and the caller's process.
+
+    A fork has an ``ending``, in which it tells its parent how it ended.
+    """
 
     def __init__(self, caller: Connection, rules: Rules, context: Any, ending: mmap.mmap | None = None) -> None:
-        self._caller, self._rules, self._context, self._ending = caller, rules, context, ending
-        self._parent, self._main = os.getppid(), threading.get_ident()
+        self._caller = caller
+        self._rules = rules
+        self._context = context
+        self._ending = ending
+        self._fork_exit = None if ending is None else ForkExit()
+        self._parent = os.getppid()
+        self._main = threading.get_ident()
         self._sending = threading.RLock()
-        self._limit: tuple[float, float] | None = None
-        """The running task's deadline and time limit."""
+        self._limit: Countdown | None = None
 
-    def run(self) -> NoReturn:
+    def run(self) -> None:
+        """Execute tasks until this process is to exit."""
         threading.Thread(target=self._watch, daemon=True).start()
         if self._rules.memory_limit is not None:
             _limit_memory(self._rules.memory_limit)
-        served = 0
-        while True:
-            try:
-                task, seconds = self._caller.recv()
-            except (EOFError, OSError):
-                self._end(_STOPPED)
-            served += 1
+        for served, (task, seconds) in enumerate(iter(self._receive, None), 1):
             self._send(STARTED, (os.getpid(), served))
-            self._limit = None if seconds is None else (time.monotonic() + seconds, seconds)
-            try:
-                kind, value = RETURNED, pickle.loads(task)(self._context, self._report)
-            except Exception as error:
-                kind, value = RAISED, error
+            self._limit = None if seconds is None else Countdown(seconds)
+            kind, value = self._execute(task)
+            is_last = kind == RAISED or served == self._rules.tasks_per_process
+            if is_last:
+                self._finish_fork()  # before the reply, so that the time limit covers exit handlers
             with self._sending:
                 self._limit = None
-                self._send(kind, value, is_last=kind == RAISED or served == self._rules.tasks_per_process)
+                self._send(kind, value, is_last=is_last)
+            if is_last:
+                self._set_ending(_RETIRED)
+                return
+        self._set_ending(_STOPPED)
+        self._finish_fork()
+
+    def _receive(self) -> Any:
+        try:
+            return self._caller.recv()
+        except (EOFError, OSError):
+            return None
+
+    def _execute(self, task: bytes) -> tuple[int, object]:
+        try:
+            return RETURNED, pickle.loads(task)(self._context, self._report)
+        except Exception as error:
+            return RAISED, error
+
+    def _finish_fork(self) -> None:
+        if self._fork_exit is not None:
+            with suppress(MemoryError, OSError):  # the task may have used up the memory or the descriptors
+                self._fork_exit.run()
 
     def _report(self, *progress: object) -> None:
         self._send(PROGRESS, progress)
 
     def _send(self, kind: int, value: object, *, is_last: bool = False) -> None:
         with self._sending:
-            for stream in (sys.stdout, sys.stderr) if kind not in (STARTED, PROGRESS) else ():
-                with suppress(Exception):
-                    stream.flush()
+            if kind not in (STARTED, PROGRESS):
+                flush_output()
             try:
                 self._caller.send((kind, value, is_last and self._ending is None))
             except OSError:
-                self._end(_STOPPED)
-            if is_last:
-                self._end(_RETIRED)
+                self._abort()
 
     def _watch(self) -> None:
         caller = multiprocessing.parent_process()
@@ -179,15 +232,31 @@ class _TaskLoop:
         while caller is not None and caller.is_alive() and os.getppid() == self._parent:
             time.sleep(_WATCH_S)
             with self._sending:
-                if self._limit is not None and time.monotonic() > self._limit[0]:
-                    place = plugin_location(traceback.extract_stack(sys._current_frames()[self._main]))
-                    self._send(EXPIRED, too_slow(self._limit[1]) + place, is_last=True)
-        self._end(_STOPPED)
+                if self._limit is not None and self._limit.is_over():
+                    self._expire(self._limit.seconds)
+        self._abort()
 
-    def _end(self, how: int) -> NoReturn:
+    def _expire(self, seconds: float) -> NoReturn:
+        """Report the time limit. The task is still running, so only another process can end all that it starts."""
+        place = plugin_location(traceback.extract_stack(sys._current_frames()[self._main]))
+        self._send(EXPIRED, too_slow(seconds) + place, is_last=True)
+        if self._ending is not None:
+            self._set_ending(_RETIRED)
+            os._exit(0)
+        time.sleep(EXIT_S)  # the caller kills this process meanwhile
+        self._abort()
+
+    def _set_ending(self, how: int) -> None:
         if self._ending is not None:
             self._ending[0] = how
-        os._exit(0)
+
+    def _abort(self) -> NoReturn:
+        """End at once, with all subprocesses, because the caller is gone."""
+        self._set_ending(_STOPPED)
+        try:
+            kill_descendants()
+        finally:
+            os._exit(0)
 
 
 def _limit_memory(size: int) -> None:

@@ -19,7 +19,11 @@ PROCESSES = "processes"
 
 
 class Executor(AbstractContextManager["Executor"]):
-    """Does tasks. Leaving its context stops runs that are not finished; they can be computed again."""
+    """Executes tasks.
+
+    Leaving its context cancels the runs that have not started. One that has started is either killed, and can be
+    computed again, or finishes and stores its result.
+    """
 
     @abstractmethod
     def room(self) -> list[str]:
@@ -40,7 +44,7 @@ class Executor(AbstractContextManager["Executor"]):
         """
 
     def __exit__(self, *_: object) -> None:
-        """Stop the unfinished runs."""
+        """Cancel the runs that have not started."""
 
 
 def default_jobs() -> int:
@@ -103,10 +107,10 @@ class Processes(Executor):
             outcomes.append(status if reply.failure else reply.value)
         return outcomes
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, *exception: object) -> None:
         while self._busy:
-            self._busy.popitem()[0].stop()
-        self._pool.close()
+            self._busy.popitem()[0].kill()
+        self._pool.__exit__(*exception)
 
 
 def _execute(task: Task, context: None, report: OnProgress) -> RunOutcome:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import difflib
 import inspect
+import multiprocessing
 import sys
 import traceback
 import warnings
+from bdb import BdbQuit
 from collections.abc import Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
@@ -15,7 +17,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.errors import InputError, PluginError, PluginWarning, nearest
+from ksched.errors import NO_DEBUGGER, InputError, PluginError, PluginWarning, nearest
 from ksched.framework import protocols
 from ksched.framework.cycle import NodeLocalPod
 from ksched.objects import CPU, MEMORY, PODS
@@ -202,6 +204,8 @@ def _last_line(plugin: Any, error: BaseException) -> str:
 def _hint(error: BaseException, method: str) -> str | None:
     """Suggest a fix for common plugin mistakes."""
     text = str(error)
+    if isinstance(error, BdbQuit) and multiprocessing.parent_process() is not None:
+        return NO_DEBUGGER
     if isinstance(error, SystemExit):
         return "a plugin must not call sys.exit(); return a result, or raise an exception"
     if isinstance(error, ValueError) and "read-only" in text:

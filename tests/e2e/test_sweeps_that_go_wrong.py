@@ -154,7 +154,10 @@ def test_an_axis_called_like_a_column_of_runs_is_refused(name, folder, cli):
 
 
 def test_an_unknown_executor_is_one_message_and_leaves_nothing(folder, cli):
-    assert cli("run", "experiment.yaml", "-o", "out", "--executor", "dsak://x:1").complains("use processes or dask://")
+    refused = cli("run", "experiment.yaml", "-o", "out", "--executor", "dsak://x:1")
+    assert refused.code == 2
+    assert refused.err.count("error: ") == 1
+    assert refused.err.endswith("use processes or dask://HOST:PORT\n")
     assert not (folder / "out").exists()
 
 
