@@ -92,7 +92,10 @@ def _download_all(data_set: DataSet, files: list[PinnedFile], staging: Path) -> 
     console = Console(stderr=True, highlight=False, soft_wrap=True)
     console.print(f"downloading {data_set.name} ({size / 1e6:.1f} MB) from {printable_mirror} to {folder}")
     # A thread that refreshes the bar would keep the pool from forking its workers.
-    with Progress(BarColumn(), DownloadColumn(), console=console, auto_refresh=False, transient=True) as progress:
+    progress = Progress(
+        BarColumn(), DownloadColumn(), console=console, auto_refresh=False, disable=not console.is_terminal
+    )
+    with progress:
         update = partial(progress.update, progress.add_task(data_set.name, total=size), refresh=True)
         for file in files:
             try:
