@@ -14,8 +14,12 @@ from ksched.errors import InputError, short_path
 
 
 def capacity(
-    trace: Annotated[
-        str, typer.Argument(metavar="TRACE", help="A cluster dump, a trace, a job table or an experiment file.")
+    sources: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="TRACE...",
+            help="A trace, a job table, an experiment file, or a cluster dump: files, folders or - for a pipe.",
+        ),
     ],
     target: Annotated[
         list[str] | None,
@@ -65,17 +69,19 @@ def capacity(
     from ksched.experiments.policy_names import implied_estimates
     from ksched.experiments.store import writing
     from ksched.report.export.load_curves import to_csv
-    from ksched.traces.formats.raw_files import stem
-    from ksched.traces.known_files import is_cluster_dump
+    from ksched.traces.formats.kubectl import dump_name
+    from ksched.traces.known_files import dump_paths
 
-    path = Path(trace)
-    is_experiment = (path.suffix in (".yaml", ".yml") and not is_cluster_dump(path)) or (path / FILE).is_file()
+    path = Path(sources[0])
+    dump = dump_paths(sources)
+    is_experiment = not dump and (path.suffix in (".yaml", ".yml") or (path / FILE).is_file())
     if is_experiment and policy:
         raise InputError("an experiment file names its own policies", where="--policy")
+    trace = dump or sources[0]
     inputs = (trace,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, trace)
-    estimates = None if is_cluster_dump(path) else implied_estimates(policy or (), "--policy")
+    estimates = None if dump else implied_estimates(policy or (), "--policy")
     keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
-    folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", stem(path.resolve())))
+    folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))
     with exiting_on_interrupt():
         found = sizing.capacity(
             *inputs,

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Iterator
+from typing import IO, NamedTuple
 
 from ksched.errors import InputError
 from ksched.units import SECOND
@@ -27,3 +28,16 @@ NODES = Limit(1_000_000, "nodes")
 GPUS = Limit(32_767, "GPUs")
 AXIS_VALUES = Limit(100_000, "seeds or axis values")
 MIN_MTBF_NS = SECOND
+STREAM_BYTES = 1 << 30
+"""The most JSON or YAML that is read from a gzipped file or a pipe, whose size the user cannot see."""
+
+
+def bounded_blocks(stream: IO[bytes], where: str) -> Iterator[bytes]:
+    """Yield the blocks of a pipe or a decompressed file. Raise InputError past :data:`STREAM_BYTES`."""
+    size = 0
+    while block := stream.read(1 << 20):
+        size += len(block)
+        if size > STREAM_BYTES:
+            text = f"exceeds the limit of {STREAM_BYTES / 2**30:g} GiB for decompressed or piped text"
+            raise InputError(text, where=where, hint="if that size is right, give it as an uncompressed file")
+        yield block

@@ -14,7 +14,8 @@ from typing import Any, Final
 
 import yaml
 
-from ksched.common.files import GZIP, opened, unzipped
+from ksched.common import limits
+from ksched.common.files import GZIP, is_zipped, opened, unzipped
 from ksched.documents import json_text, yaml_dialect
 from ksched.documents.json_text import JsonPlaces
 from ksched.documents.yaml_dialect import Verbatim, YamlPlaces
@@ -265,8 +266,17 @@ def read_text(path: Path, what: str) -> str:
     return decoded(data, what, str(path))
 
 
+def check_expansion(path: Path) -> None:
+    """Raise InputError if a gzipped file expands past the limit, before any of it is held in memory."""
+    with opened(path) as file:
+        if is_zipped(path):
+            for _ in limits.bounded_blocks(file, str(path)):
+                pass
+
+
 def text_blocks(path: Path, size: int) -> Iterator[str]:
     """Yield a file's text in blocks of ``size`` characters; raise UnicodeDecodeError if undecodable."""
+    check_expansion(path)
     with opened(path) as file:
         encoding = json.detect_encoding(file.read(4))
     with opened(path) as file, io.TextIOWrapper(file, encoding=encoding) as text:
@@ -277,7 +287,7 @@ def decoded(data: bytes, what: str, where: str) -> str:
     """Decode ``data``, which may be gzipped; raise InputError as :func:`read_text` does."""
     if data.startswith(GZIP):
         with unzipped(io.BytesIO(data), where) as file:
-            data = file.read()
+            data = b"".join(limits.bounded_blocks(file, where))
     # A byte order mark names the encoding; without one the zero bytes of UTF-16 and UTF-32 do.
     encoding = json.detect_encoding(data)
     try:

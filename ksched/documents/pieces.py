@@ -15,7 +15,7 @@ from typing import Final
 
 from ksched.common.files import opened
 from ksched.documents import json_text
-from ksched.documents.document import BYTE_ORDER_MARK, Document, load_documents, read_documents, read_text, text_blocks
+from ksched.documents.document import BYTE_ORDER_MARK, Document, load_documents, read_text, text_blocks
 from ksched.errors import InputError
 
 LONG: Final = 4_000_000
@@ -40,7 +40,7 @@ def each_document(source: Path | str, what: str, file: str | None, *, without: f
         blocks: Iterator[str] = (source[at : at + _BLOCK] for at in range(0, len(source), _BLOCK))
     else:
         if not _is_long(source):
-            yield from read_documents(source, what, without=without)
+            yield from load_documents(read_text(source, what), file or str(source), without=without)
             return
         blocks = text_blocks(source, _BLOCK)
     try:

@@ -29,7 +29,7 @@ from ksched.experiments.policy_names import fragment_of_names, is_profile_file, 
 from ksched.experiments.store import writing
 from ksched.framework.configure import registry
 from ksched.traces import Trace
-from ksched.traces.known_files import is_cluster_dump
+from ksched.traces.known_files import dump_paths
 
 
 @cache
@@ -108,8 +108,10 @@ class Inputs:
             fragment = dict(self.plain(given))
         elif isinstance(given, Trace):
             fragment = {"path": self._store_trace(given)}
-        elif isinstance(given, str | os.PathLike) and is_cluster_dump(Path(given)):
-            fragment = {"path": self._store_trace(traces.load_trace(Path(given)))}
+        elif paths := dump_paths(given):
+            from ksched.traces.formats.kubectl import load_dump
+
+            fragment = {"path": self._store_trace(load_dump(paths))}
         elif isinstance(given, str | os.PathLike) and not os.path.isfile(given):
             fragment = {"name" if is_trace_name(os.fspath(given)) else "path": os.fspath(given)}
         else:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from ksched.common.files import opened
 from ksched.errors import InputError
+from ksched.objects.kinds import KINDS
 from ksched.traces.trace import MANIFEST
 
+STANDARD_INPUT = Path("-")
 SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
 _TO_CSV = "ksched does not read it; convert it to CSV with the columns job, submit, start, end, nodes, cpu, memory, gpu"
 _NUMBER = r"-?[\d.]+"
@@ -83,13 +87,34 @@ _KINDS = (
     _Kind(
         "Kubernetes objects, as kubectl prints them",
         r'\A\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)'
-        r'|\A\s*\{\s*("kind"\s*:\s*"\w*List"|"items"\s*:)|\A\s*(kind: +\w*List$|items:)',
+        r'|\A\s*\{\s*("kind"\s*:\s*"\w*List"|"items"\s*:)|\A\s*(kind: +\w*List$|items:)'
+        r'|\A\s*\{\s*"metadata"\s*:\s*\{\s*"selfLink"',
         f"for nodes and pods, {_convert('kubectl')}",
         ("kubectl", "audit-log", "simkube"),
     ),
     _Kind("a Batsim workload", r'\A\s*\{(?s:.*)"(nb_res|subtime)"\s*:', _convert("batsim"), ("batsim",)),
     _Kind("an experiment file", r"^(axes|trace): *($|\{)", "run: ksched compare FILE", ("experiment",)),
 )
+_KIND_OF_FILE = {model.PLURAL: kind for kind, model in KINDS.items()} | {
+    "pvs": "PersistentVolume",
+    "pvcs": "PersistentVolumeClaim",
+}
+"""By the name of a file or its folder, without hyphens."""
+_DUMP_SUFFIXES = (".json", ".yaml", ".yml")
+_BUNDLE = "cluster-resources"
+"""The folder of a Troubleshoot support bundle that has the cluster's objects."""
+_IRRELEVANT = (
+    "configmaps",
+    "custom-resource-definitions",
+    "custom-resources",
+    "events",
+    "image-pull-secrets",
+    "secrets",
+)
+_OWN_FILES = (MANIFEST, "experiment.yaml")
+"""A folder with one of these is a trace, an experiment or its results."""
+_DUMP_DEPTH = 4
+"""How deep a folder is searched to decide whether it is a dump. It may be a whole home directory."""
 
 
 def refuse_known_file(path: Path, expected: str) -> None:
@@ -104,14 +129,78 @@ def refuse_known_file(path: Path, expected: str) -> None:
             hint = f"run: ksched compare {path}; for its nodes, ksched traces edit TRACE --nodes {path}"
             raise InputError("is a trace already, not a table", where=str(path), hint=hint)
         return
+    if expected in ("jobs", "trace", "experiment", "kubectl") and _is_tar(path):
+        raise InputError("is a tar archive", where=str(path), hint=f"unpack it first: tar xf {path}")
     kind = _kind_of(path)
     if kind is not None and expected not in kind.read_as:
         raise InputError(f"is {kind.title}", where=str(path), hint=kind.hint.replace("FILE", str(path)))
 
 
 def is_cluster_dump(path: Path) -> bool:
-    """Return whether this is a file of Kubernetes objects, as kubectl and ``ksched snapshot`` write it."""
-    return path.is_file() and (kind := _kind_of(path)) is not None and kind.read_as[:1] == ("kubectl",)
+    """Return whether this is a file of Kubernetes objects, as kubectl prints them, or a folder with such files."""
+    if path.is_dir():
+        return any(map(_has_objects, dump_files_in(path, _DUMP_DEPTH)))
+    return path.is_file() and _has_objects(path)
+
+
+def dump_paths(source: object) -> list[Path]:
+    """List the parts of a dump: a file or folder of objects, a pipe, or several paths. Other sources have none."""
+    parts = source if isinstance(source, list | tuple) else [source]
+    paths = [Path(part) for part in parts if isinstance(part, str | os.PathLike)]
+    if len(paths) < len(parts):
+        return []
+    if len(paths) == 1 and not (is_pipe(paths[0]) or is_cluster_dump(paths[0])):
+        return []
+    return paths
+
+
+def is_pipe(path: Path) -> bool:
+    """Return whether this is standard input or another pipe, which can be read only once."""
+    return path == STANDARD_INPUT or path.is_fifo()
+
+
+def dump_files_in(folder: Path, depth: int | None = None) -> Iterator[Path]:
+    """Yield the files under a folder whose beginning or name says that they have Kubernetes objects, by name."""
+    for parent, folders, names in os.walk(folder):
+        if not set(names).isdisjoint(_OWN_FILES):
+            folders.clear()
+            continue
+        if _BUNDLE in folders:
+            folders[:] = [_BUNDLE]
+            continue
+        folders[:] = sorted(name for name in folders if _is_relevant(Path(parent, name)))
+        if len(Path(parent).relative_to(folder).parts) == depth:
+            folders.clear()
+        for name in sorted(names):
+            file = Path(parent, name)
+            is_data = name.lower().removesuffix(".gz").endswith(_DUMP_SUFFIXES) and file.is_file()
+            if is_data and _is_relevant(file) and (implied_kind(file) or _has_objects(file)):
+                yield file
+
+
+def implied_kind(file: Path) -> str | None:
+    """Return the kind that a file is named after, as ``shop/pods.json`` and a bundle's ``pods/shop.json`` are."""
+    name = file.name.partition(".")[0]
+    if file.parent.parent.name == _BUNDLE:
+        name = file.parent.name
+    return _KIND_OF_FILE.get(name.replace("-", ""))
+
+
+def _is_relevant(path: Path) -> bool:
+    """Skip hidden files and a bundle's other kinds. Elsewhere, a name such as ``events`` may be a namespace's."""
+    return not path.name.startswith(".") and not (path.parent.name == _BUNDLE and path.stem in _IRRELEVANT)
+
+
+def _has_objects(file: Path) -> bool:
+    kind = _kind_of(file)
+    if kind is None:
+        return _BUNDLE in file.parts and implied_kind(file) is not None
+    return kind.read_as[:1] == ("kubectl",) and not _is_tar(file)
+
+
+def _is_tar(path: Path) -> bool:
+    with opened(path) as file:
+        return file.read(265)[257:] in (b"ustar\x0000", b"ustar  \x00")
 
 
 def title_of(path: Path) -> str | None:

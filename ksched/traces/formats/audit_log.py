@@ -21,8 +21,9 @@ from ksched.objects.kinds import KINDS as MODELS
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.kubectl import read_dump
 from ksched.traces.formats.raw_files import file_format, provenance, stem
-from ksched.traces.known_files import refuse_known_file
+from ksched.traces.known_files import is_pipe
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.history import History
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.log_lines import (
@@ -67,6 +68,8 @@ def _variants(data: Path) -> dict[str, Path]:
 
 
 def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
+    if initial is not None and (initial.is_dir() or is_pipe(initial)):
+        raise InputError("the initial state must be one file", where=str(initial), hint=EXPORT)
     files = [found] if found.is_file() else sorted(path for path in found.glob("*audit*") if _is_log(path, initial))
     try:
         log = _Log(files, initial).read(reordered)
@@ -285,9 +288,7 @@ class _Log:
 
 def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
     """Return the nodes and unfinished pods of a snapshot, and give its other objects to ``record``."""
-    if path.is_file():
-        refuse_known_file(path, "kubectl")
-    manifests = [found.to_dict() for found in read_dump(path, record)]
+    manifests = [found.to_dict() for found in read_dump(DumpFiles([path]), record)]
     for kind in ("Node", "Pod"):
         if not any(found["kind"] == kind for found in manifests):
             raise InputError(f"holds no {kind}s", where=str(path), hint=EXPORT)

@@ -7,8 +7,11 @@ from __future__ import annotations
 
 import warnings
 from collections import Counter
+from collections.abc import Sequence
+from functools import lru_cache
 from pathlib import Path
 
+from ksched.common.files import file_sha256
 from ksched.errors import InputError
 from ksched.objects import (
     Deployment,
@@ -20,17 +23,18 @@ from ksched.objects import (
     ReplicaSet,
     StatefulSet,
     UnknownFieldWarning,
-    read_manifests,
 )
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.manifests import no_collections
-from ksched.objects.wellknown import FINISHED, PENDING, RUNNING
-from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.objects.manifests import no_collections, objects_in
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNING
+from ksched.traces.formats.raw_files import file_format, named_files, stem
+from ksched.traces.known_files import dump_files_in, is_pipe
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
 from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
+from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.node_rows import usable_node
 from ksched.traces.kubernetes.reduction import CLAIM, Json, at, namespace_of, selected_labels
@@ -40,37 +44,74 @@ SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long o
 VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
-def read_dump(path: Path, record: ClusterRecord) -> list[KubeObject]:
+@no_collections()
+def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     """Read the objects of a dump, and note in ``record`` those that cannot be read."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
-        objects = read_manifests(path, brief=True, also=[HorizontalPodAutoscaler])
+        objects = objects_in(dump.documents(), None, also=[HorizontalPodAutoscaler])
     for warning in caught:
-        text = str(warning.message).removeprefix(f"{path}: ")
+        text = str(warning.message)
         if skipped := getattr(warning.message, "skipped", None):
             if skipped.reason != "irrelevant-kind":
                 record.warn(skipped.reason, text, count=skipped.number, names=skipped.names)
         elif not issubclass(warning.category, UnknownFieldWarning):
             record.warn("manifest", text)
+    record.files = dump.files
     return objects
 
 
-@no_collections()
 def _read(path: Path, variant: str) -> Trace:
+    return import_dump([path], variant)
+
+
+def load_dump(paths: Sequence[Path]) -> Trace:
+    """Import a dump, unless it is the unchanged file or folder of the last call: a sweep loads it several times."""
+    if len(paths) > 1 or is_pipe(paths[0]):
+        return import_dump(paths)
+    files = dump_files_in(paths[0]) if paths[0].is_dir() else paths
+    try:
+        digests = tuple(map(file_sha256, files))
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from None
+    return _cached_dump(paths[0], digests)
+
+
+@lru_cache(maxsize=1)
+def _cached_dump(path: Path, digests: tuple[str, ...]) -> Trace:
+    return import_dump([path])
+
+
+def dump_name(paths: Sequence[Path]) -> str:
+    """Name a dump after its file or folder, if it has only one."""
+    if len(paths) > 1 or is_pipe(paths[0]):
+        return "cluster"
+    return stem(paths[0].resolve())
+
+
+@no_collections()
+def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
+    """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object."""
+    dump = DumpFiles(paths)
     record, drops = ClusterRecord(), Counter[str]()
-    objects = read_dump(path, record)
+    objects = read_dump(dump, record)
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
         for warning in record.warnings.values():
             if warning.kind == "unreadable-object" and warning.count:
                 more = f"; and {warning.count - 1} more" if warning.count > 1 else ""
-                raise InputError(f"holds no readable Pods: {warning.names[0]}{more}", where=str(path), hint=EXPORT)
-        raise InputError("holds no Pods", where=str(path), hint=EXPORT)
+                raise InputError(f"holds no readable Pods: {warning.names[0]}{more}", where=dump.where, hint=EXPORT)
+        raise InputError("holds no Pods", where=dump.where, hint=EXPORT)
     for found in objects:
         if not isinstance(found, Pod | Node):
             record.objects.add(found.to_dict())
-    begin = min((seconds(time) for pod in pods if (time := pod.metadata.creation_timestamp)), default=0)
+    created = []
+    for pod in pods:
+        if pod.metadata.creation_timestamp:
+            with record.reading_pod(pod.namespace, pod.name):
+                created.append(seconds(pod.metadata.creation_timestamp))
+    begin = min(created, default=0)
     holders = Counter(
         label for node in nodes for label in (*node.metadata.labels.items(), ("metadata.name", node.name))
     )
@@ -80,22 +121,30 @@ def _read(path: Path, variant: str) -> Trace:
         if reason := _reason_to_drop(pod):
             drops[reason] += 1
             continue
-        manifest, created = pod.to_dict(), pod.metadata.creation_timestamp
-        is_tied = belongs_to_node(pod) or _is_tied(manifest, record, holders)
-        row = _add_pod(record, devices, pod, manifest, begin if is_tied or not created else seconds(created))
-        row.state = (pod.status.phase or "pending").casefold()
-        row.start = (
-            seconds(pod.status.start_time) if pod.status.start_time else row.submit if pod.spec.node_name else None
-        )
+        manifest = pod.to_dict()
+        with record.reading_pod(pod.namespace, pod.name):
+            is_tied = belongs_to_node(pod) or _is_tied(manifest, record, holders)
+            submit = begin
+            if pod.metadata.creation_timestamp and not is_tied:
+                submit = seconds(pod.metadata.creation_timestamp)
+            row = _add_pod(record, devices, pod, manifest, submit)
+            row.state = (pod.status.phase or "pending").casefold()
+            if pod.status.start_time:
+                row.start = seconds(pod.status.start_time)
+            elif pod.spec.node_name:
+                row.start = submit
         tied |= {id(row)} if is_tied else set()
     # A pod that only one node can run goes first, or the others could take its place.
     record.pods.sort(key=lambda row: id(row) not in tied)
     record.device_objects = devices.objects()
-    for name, details in devices.node_details():
-        record.node_details[name] |= details
+    for node, details in devices.node_details():
+        record.node_details[node] |= details
     kept = [pod for pod in pods if not _reason_to_drop(pod)]
     warn_of_missing_requests(record, kept)
     warn_of_autoscalers(record, kept)
+    if not kept:
+        raise InputError("holds no pods to replay: all have ended or are terminating", where=dump.where)
+    _warn_of_files(record, dump, pods, nodes)
     _warn_of_parts(record, pods, nodes)
     _warn_of_rollouts(record, objects, kept)
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
@@ -108,9 +157,10 @@ def _read(path: Path, variant: str) -> Trace:
         "drops": dict(drops),
         "changes": {SURVIVORS: 1},
         "replay_mode": "snapshot",
-        **provenance(__name__, path),
+        "importer": __name__,
+        "source_files": tuple(dump.sources),
     }
-    return record.trace([(node, {}) for node in nodes], name=variant, manifest=facts)
+    return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
 
 
 def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: Json, submit: float) -> RecordedPod:
@@ -187,6 +237,23 @@ def _warn_of_rollouts(record: ClusterRecord, objects: list[KubeObject], kept: li
     if short := sorted(set(short)):
         text = f"services lack pods ({len(short):,}, such as {short[0]}), and no room is kept for the missing ones"
         record.warn("missing-replicas", text, count=len(short), names=short)
+
+
+def _warn_of_files(record: ClusterRecord, dump: DumpFiles, pods: list[Pod], nodes: list[Node]) -> None:
+    """Note the pods that could not be read, and warn of files that cover too little or overlap."""
+    read = {(pod.namespace or DEFAULT_NAMESPACE, pod.name) for pod in pods}
+    for namespace, name in dump.bound_pods.keys() - read:
+        constraint = f"the requests of pod {namespace}/{name} (it cannot be read)"
+        record.note_unmodelled(dump.bound_pods[namespace, name], constraint)
+    # By default it lists two namespaces, whereas every cluster has at least three.
+    if 0 < dump.dumped_namespaces <= 2:
+        text = "the pods of other namespaces are missing: `kubectl cluster-info dump` needs -A"
+        record.warn("some-namespaces", text)
+        for node in nodes:
+            record.note_unmodelled(node.name, "the pods of other namespaces (the dump was made without -A)")
+    if dump.repeated_nodes:
+        text = f"{dump.repeated_nodes} repeats Nodes: if the files are of different times, replaced pods count twice"
+        record.warn("repeated-nodes", text)
 
 
 def _warn_of_parts(record: ClusterRecord, pods: list[Pod], nodes: list[Node]) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import accumulate
@@ -19,10 +20,12 @@ from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
 from ksched.objects.manifests import parse
+from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.build import table_of
 from ksched.traces.jobs.from_jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
+from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
@@ -39,6 +42,7 @@ from ksched.traces.kubernetes.reduction import (
     reduced_metadata,
     reduced_spec,
 )
+from ksched.traces.rows import Rows
 from ksched.traces.schema import (
     EXTENDED,
     NODE_EVENTS,
@@ -53,6 +57,7 @@ from ksched.traces.trace import Trace, column, valid, with_column
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
 _NODE_BOUND = ("DaemonSet", "Node")
 _MOST_NAMES = 10
+_CORRECT = "correct this object, or remove it from the input"
 
 
 def seconds(time: str | None) -> float:
@@ -91,6 +96,8 @@ class ClusterRecord:
         """By their texts, since many pods can give the same one."""
         self.node_details: defaultdict[str, Json] = defaultdict(dict)
         """By node, further keys of the column ``details``."""
+        self.files: Mapping[tuple[str, str, str], str] = {}
+        """By kind, namespace and name, the files of nodes and pods. Nodes are in the default namespace."""
         self.device_objects: list[Json] = []
         self._keep_selectors = keep_selectors
         self._specs: dict[str, Json] = {}
@@ -135,6 +142,21 @@ class ClusterRecord:
             if constraint and at(metadata, "owner.kind") not in _NODE_BOUND:
                 self.note_unmodelled(node, f"{constraint} of pod {metadata['namespace']}/{name} (not modelled)")
         return pod
+
+    def place(self, kind: str, namespace: str, name: str) -> str:
+        """Name a node or pod for an error, with its file if that is known."""
+        title = f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}"
+        file = self.files.get((kind, namespace or DEFAULT_NAMESPACE, name))
+        return f"{file}: {title}" if file else title
+
+    @contextmanager
+    def reading_pod(self, namespace: str, name: str) -> Iterator[None]:
+        """Report an invalid value with the place of its pod."""
+        try:
+            yield
+        except (InputError, ValueError) as error:
+            message = error.message if isinstance(error, InputError) else str(error)
+            raise InputError(message, where=self.place("Pod", namespace, name), hint=_CORRECT) from None
 
     def note_unmodelled(self, node: str | None, constraint: str) -> None:
         """Note a dropped constraint of a pod on a node. The first in the alphabet is kept, whatever the order."""
@@ -183,6 +205,25 @@ class ClusterRecord:
         return builder.trace(name, manifest, node_events, end)
 
 
+@dataclass(frozen=True)
+class _ObjectRows(Rows):
+    """Rows that stand for objects. Errors name the object, and none of the columns and options of a job table."""
+
+    place_of: Callable[[int], str] = str
+
+    @classmethod
+    def of(cls, frame: pd.DataFrame, name: str, place_of: Callable[[int], str]) -> _ObjectRows:
+        rows = rows_of(frame, (), called=name)
+        return cls(rows.where, rows.columns, rows.names, place_of=place_of)
+
+    def place(self, row: int) -> str:
+        return self.place_of(row)
+
+    def fault(self, row: int, name: str, text: str, hint: str | None = None) -> InputError:
+        field = {"submit": "creation time", "start": "start time", "max_pods": "pods"}.get(name, name)
+        return InputError(f"{field}: {text}", where=self.place(row), hint=_CORRECT)
+
+
 class _Builder:
     """Converts a record to tables, once all its objects are known."""
 
@@ -198,6 +239,8 @@ class _Builder:
         self._columns: dict[tuple[int, str, bool], SpecColumns] = {}
         self._kinds: dict[str, tuple[str, WorkloadKind]] = {}
         """The Kubernetes kind and the trace's kind, by the name of a workload."""
+        self._examples: dict[str, str] = {}
+        """By the metadata of a DaemonSet's template, the name of a pod that has it."""
         self._pods = [*self._daemons(), *(pod for pod in record.pods if self._owner(pod) not in _NODE_BOUND)]
 
     def _owner(self, pod: RecordedPod) -> str | None:
@@ -234,6 +277,7 @@ class _Builder:
                 if is_static:
                     meta["static"] = True
                 self._metadata[text := canonical(meta)] = meta
+                self._examples[text] = pods[example].name
                 yield replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)
 
     def _job(self, pod: RecordedPod) -> str:
@@ -284,7 +328,8 @@ class _Builder:
         if key not in self._columns:
             if "priority" not in spec and spec.get("priorityClassName") and not self._classes:
                 self._lacks("PriorityClasses", "pods without a priority have the lowest")
-            columns = spec_columns({**spec, "volumes": volumes}, meta.get("labels", {}), self._classes)
+            with self._record.reading_pod(meta["namespace"], pod.name):
+                columns = spec_columns({**spec, "volumes": volumes}, meta.get("labels", {}), self._classes)
             self._columns[key] = columns._replace(template=None) if self._drops_selectors else columns
         columns = self._columns[key]
         if '"namespaceSelector":{"' in (columns.template or "") and not self._objects.every("Namespace"):
@@ -315,9 +360,10 @@ class _Builder:
     ) -> Trace:
         specs = list(map(self._spec, self._pods))
         nodes = pd.DataFrame([{**node_sizes(node), **life} for node, life in self._nodes])
+        nodes = nodes.dropna(axis="columns", how="all")
         trace = from_jobs(
-            self._job_table(specs),
-            nodes.dropna(axis="columns", how="all") if self._nodes else None,
+            _ObjectRows.of(self._job_table(specs), name, self._pod_place),
+            _ObjectRows.of(nodes, name, self._node_place) if self._nodes else None,
             name=name,
             units=_UNITS,
             node_units=_UNITS if self._nodes else None,
@@ -344,6 +390,15 @@ class _Builder:
             observed = round((end - min(pod.submit for pod in self._pods)) * 1e6)
             facts["t_end_us"] = max(trace.manifest.t_end_us, observed)
         return Trace.from_tables(trace.manifest.model_copy(update=facts), tables, trace.where)
+
+    def _pod_place(self, row: int) -> str:
+        pod = self._pods[row]
+        return self._record.place(
+            "Pod", self._metadata[pod.metadata]["namespace"], self._examples.get(pod.metadata, pod.name)
+        )
+
+    def _node_place(self, row: int) -> str:
+        return self._record.place("Node", "", self._nodes[row][0].name)
 
     def _job_table(self, specs: Sequence[SpecColumns]) -> pd.DataFrame:
         pods, queues = self._pods, self._queues()

@@ -37,7 +37,7 @@ def is_cluster(trace: Trace) -> bool:
 def require_nodes(trace: Trace) -> None:
     """Raise InputError if a cluster's nodes were not in its dump, and no edit has given it others."""
     if trace.nodes["details"].null_count and not trace.manifest.edits:
-        where = next((file.name for file in trace.manifest.source_files), trace.where)
+        where = ", ".join(file.name for file in trace.manifest.source_files[:3]) or trace.where
         raise InputError("holds no Nodes", where=where, hint=EXPORT)
 
 
