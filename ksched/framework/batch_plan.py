@@ -145,7 +145,7 @@ class BatchPlan:
         """Request a new plan and return the current pod's node."""
         cycle, table = evaluation.cycle, self._framework.table
         waiting = self._batch(evaluation)
-        pods = Batch(waiting, cycle.time_ns, lambda pod: self._fitting(evaluation, pod))
+        pods = Batch(waiting, cycle.time_ns, lambda pod: self._query_fitting(evaluation, pod))
         cycle.plugin = self.plugin.name
         result = call_plugin(self.plugin, "place", cycle, pods, NodeView(table))
         rows = checked_rows(self.plugin, result, len(pods), table.n)
@@ -183,6 +183,13 @@ class BatchPlan:
         return queued.place is Place.ACTIVE or (
             queued.place is Place.UNSCHEDULABLE and queued.pod.uid in self._left_out
         )
+
+    def _query_fitting(self, current: Evaluation, pod: PodView) -> BoolArray:
+        """Answer the Place plugin's query, and hand the cycle back to it from the filters."""
+        with self._framework.objects.plugin_values.paused():
+            passes = self._fitting(current, pod)
+        current.cycle.plugin = self.plugin.name
+        return passes
 
     def _fitting(self, current: Evaluation, pod: PodView) -> BoolArray:
         """Return the nodes that are currently feasible for a pod, bool[n]."""

@@ -11,6 +11,7 @@ import numpy as np
 from ksched.common import randomness
 from ksched.errors import PluginError
 from ksched.framework.listers import Listers
+from ksched.framework.plugin_values import Scalar
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject
 from ksched.tables import NodeTable, NodeView, PodView
@@ -178,7 +179,7 @@ class Cycle:
 
     def branch(self) -> Cycle:
         """Copy the cycle for a what-if. State with a ``clone()`` is cloned; the rest is shared and must not change."""
-        copy = Cycle(
+        copy = _DryRunCycle(
             self._table, self._pod, self.time_ns, self._seed, self.attempt, self.incarnation, self.objects, self._pods
         )
         copy.state = {k: value.clone() if hasattr(value, "clone") else value for k, value in self.state.items()}
@@ -230,6 +231,16 @@ class Cycle:
         at = self.time_ns + max(round(seconds * SECOND), 1)
         self.retry_at = at if self.retry_at is None else min(self.retry_at, at)
 
+    def record(self, /, **values: Scalar) -> None:
+        """Add a row to the result table ``plugin_values``, with the time, the plugin, the pod and these columns.
+
+        Explanations, what-if queries and the dry runs of preemption record nothing.
+
+        Raises:
+            PluginError: A value is not a number, a bool or text, or a name is one of the table's own.
+        """
+        self.objects.plugin_values.add(self.plugin or None, self._pod.key, values)
+
     def free_devices(self, node_name: str) -> list[int]:
         """Return the free milli of each GPU of a node, like ``node(name).devices.free``; intended for Reserve.
 
@@ -267,6 +278,15 @@ class Cycle:
     def rng(self) -> np.random.Generator:
         """A numpy Generator from the same key; slower to build than ``random`` is to call."""
         return np.random.Generator(np.random.PCG64(self._key()))
+
+
+class _DryRunCycle(Cycle):
+    """A cycle on a hypothetical state of the cluster."""
+
+    __slots__ = ()
+
+    def record(self, /, **values: Scalar) -> None:
+        """Record nothing."""
 
 
 def first_tie_breaks(seed: int, names: Sequence[str], numbers: Sequence[Sequence[int]]) -> list[int]:
@@ -394,6 +414,7 @@ _refuse(
     ),
     "its results are cached, so they may depend only on the node's row and the pod's signature",
 )
+_refuse(NodeLocalCycle, "cycle", ("record",), "a cached hook is not called for every pod, so record in reserve")
 _refuse(
     NodeLocalPod,
     "pod",

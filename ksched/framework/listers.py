@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable
 from typing import Any, TypeVar
 
 from ksched.framework.gangs import Gangs
+from ksched.framework.plugin_values import PluginValues, Scalar
 from ksched.framework.pod_groups import PodGroups
 from ksched.objects import KubeObject
 
@@ -36,8 +37,14 @@ class Listers:
         """Pods by group, if a plugin requested them."""
         self.gangs = Gangs()
         """The members of each gang that have succeeded or are leaving."""
+        self.plugin_values = PluginValues()
+        """Where plugins record values. A run replaces it with one that keeps them."""
         for obj in objects:
             self.put(obj)
+
+    def record(self, /, **values: Scalar) -> None:
+        """Record values like ``cycle.record``, from a hook that has no cycle or plan. The row has no plugin or pod."""
+        self.plugin_values.add(None, None, values)
 
     def want_pod_groups(self) -> PodGroups:
         """Enable pod group tracking; call from a plugin's ``observe``."""

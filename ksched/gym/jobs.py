@@ -77,7 +77,8 @@ class _JobRun(PausedRun):
         planner = self.simulation.scheduler.jobs.planner
         agent: Agent = planner.policies[-1]
         agent.ask = lambda question: None
-        plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
+        with planner.plugin_values.paused():
+            plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
         return agent._state_of(plan, jobs, NodeView(planner.capacity.table))
 
     def close(self) -> None:

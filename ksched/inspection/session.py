@@ -329,8 +329,9 @@ class RunSession:
             return other, held.pod, other.new_cycle(held.pod, now=moment.now, attempt=moment.attempt)
 
         # Two copies, because a stateful plugin may answer a second query differently.
-        decider, pod, cycle = new_query()
-        explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        with framework.objects.plugin_values.paused():
+            decider, pod, cycle = new_query()
+            explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
         explanation.decision.time_ns += self._offset_ns
         return replace(explanation, notes=(*explanation.notes, *self._notes))
 

@@ -77,7 +77,9 @@ def axis_columns(axes: Iterable[str], taken: Collection[str]) -> dict[str, str]:
 
 def displaced_columns(table: str, axes: Collection[str]) -> dict[str, str]:
     """Map each added column of a table that collides with an axis column to ``<table>_<column>``."""
-    return {column: f"{table}_{column}" for column in ADDED_COLUMNS.get(table, ()) if column in axes}
+    # Plugins choose the columns of their table, so any axis may collide with one.
+    added = axes if table == "plugin_values" else ADDED_COLUMNS.get(table, ())
+    return {column: f"{table}_{column}" for column in added if column in axes}
 
 
 def result_columns(run: Path) -> set[str]:
@@ -85,7 +87,7 @@ def result_columns(run: Path) -> set[str]:
     be read, have none."""
     found: set[str] = set()
     # Programs refer to axes such as ``replicas`` by these names, so tables that were added later rename none.
-    for table in set(TABLES) - {"jobs", "replicas"}:
+    for table in set(TABLES) - {"jobs", "replicas", "plugin_values"}:
         try:
             found |= set(pq.read_schema(run / f"{table}.parquet").names).difference(ADDED_COLUMNS.get(table, ()))
         except (OSError, ArrowInvalid):

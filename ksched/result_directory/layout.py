@@ -35,6 +35,7 @@ TABLES = (
     "submitters",
     "recorded",
     "never_ran",
+    "plugin_values",
     *(table for feature in features.modules() for table in feature.TABLES),
 )
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""

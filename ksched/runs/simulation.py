@@ -6,6 +6,7 @@ import gc
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +20,7 @@ from ksched.framework.configure.plugin_state import fresh_plugins, restore_plugi
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
+from ksched.framework.plugin_values import PluginValues
 from ksched.framework.plugin_watch import watching_plugins
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
@@ -163,7 +165,9 @@ class Simulation:
             _check_unchanged(spec, trace, configuration.source_hashes() | source_hashes(setup, cluster.features))
         self.scheduler: Scheduler = cluster.scheduler
         expected, table = expected_pods(trace), self.scheduler.cache.table
+        self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
         for scheduler in cluster.schedulers:
+            scheduler.objects.plugin_values = self._plugin_values
             for framework in scheduler.frameworks.values():
                 framework.expect(expected)
         probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
@@ -258,6 +262,8 @@ class Simulation:
             optional["recorded"] = recorded
         if self._mode == "timestamp" and (unstarted := never_ran(self._trace)) is not None:
             optional["never_ran"] = unstarted
+        if self._plugin_values.rows:
+            optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:

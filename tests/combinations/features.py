@@ -404,6 +404,7 @@ class Learner:
         assert len({*done.id, *jobs.id}) == len(done) + len(jobs)
         columns = done.id, done.run_s.round(6), done.end_s, done.pods, done.request("cpu")
         checksum = crc32(repr([column.tolist() for column in columns]).encode())
+        plan.record(jobs=len(jobs))
         plan.fill((jobs.id * checksum % 101).argsort(kind="stable"))
 """
 
@@ -846,6 +847,34 @@ def witness(s, rng):
         if rng.random() < 0.6
     )
     s.policy.setdefault("score", {})["witness.py:Witness"] = 5
+
+
+_RECORDER = """
+import numpy as np
+
+
+class Recorder:
+    name = "Recorder"
+
+    def observe(self, objects):
+        self.objects = objects
+
+    def score(self, cycle, pod, nodes):
+        cycle.record(feasible=len(nodes), free=nodes.free("cpu").sum())
+        return np.zeros(len(nodes))
+"""
+_RECORDING_HOOKS = (
+    "filter(self, cycle, pod, nodes): cycle.record(attempt=cycle.attempt)",
+    "reserve(self, cycle, pod, node_name): cycle.record(node=node_name)",
+    "pod_gone(self, pod, now): self.objects.record(gone=pod.key)",
+)
+
+
+@feature(0.15, needs="direct")
+def recorded_values(s, rng):
+    hooks = [f"    def {hook}\n" for hook in _RECORDING_HOOKS if rng.random() < 0.5]
+    s.files["recorder.py"] = _RECORDER + "".join(hooks)
+    s.policy.setdefault("score", {})["recorder.py:Recorder"] = 1
 
 
 _READER = """

@@ -278,7 +278,8 @@ class BulkRetries:
                 break
             signature = members.kinds.signatures[kind]
             if signature is not None and probes and signature not in known.by_signature:
-                self._probe(members.pods[slots.item(among.item(end))].pod, signature)
+                with self._scheduler.objects.plugin_values.paused():
+                    self._probe(members.pods[slots.item(among.item(end))].pod, signature)
             number = known.by_signature.get(signature)
             if number is None:
                 break

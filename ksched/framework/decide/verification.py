@@ -68,8 +68,9 @@ class NodeLocalCheck:
             NotNodeLocal: A plugin's results differ.
         """
         if evaluation.cache_key() is not None:
-            for plugin in self.suspects.values():
-                self._check(plugin, evaluation, scored)
+            with evaluation.cycle.objects.plugin_values.paused():
+                for plugin in self.suspects.values():
+                    self._check(plugin, evaluation, scored)
 
     def _check(self, plugin: Any, evaluation: Evaluation, scored: IntArray | None) -> None:
         plugins, table, kept = self._plugins, self._plugins.table, evaluation.kept

@@ -19,6 +19,7 @@ from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
+from ksched.framework.plugin_values import Scalar
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
@@ -402,6 +403,14 @@ class JobPlan:
         if (key := (self.policy.name, name)) not in self.memories:
             self.memories[key] = self._jobs.columns.read_own(key, initial)
         return self.memories[key]
+
+    def record(self, /, **values: Scalar) -> None:
+        """Add a row to the result table ``plugin_values``, with the time, the policy and these columns.
+
+        Raises:
+            PluginError: A value is not a number, a bool or text, or a name is one of the table's own.
+        """
+        self._planner.plugin_values.add(self.policy.name, None, values)
 
     def warn(self, message: str) -> None:
         """Add a warning to the run, once."""

@@ -18,6 +18,7 @@ from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.placements import Placements
+from ksched.framework.plugin_values import PluginValues
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
 from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES, job_stage
@@ -83,6 +84,11 @@ class Planner:
         objects = self._framework.objects
         has_budgets = PodDisruptionBudget in objects.kinds_seen
         return DisruptionBudgets(objects.list(PodDisruptionBudget)) if has_budgets else None
+
+    @property
+    def plugin_values(self) -> PluginValues:
+        """Where the policies record values."""
+        return self._framework.objects.plugin_values
 
     def plan(self, now: int) -> tuple[JobPlan, JobTable]:
         """Call the policies, unless there are no jobs."""
@@ -186,7 +192,7 @@ class Planner:
         pod = job.template if is_typical else next(iter(job.held_back()), job.template)
         names = {table.node_names[row] for row in rows}
         gone = [uid for other in stopped for uid, node in other.nodes.items() if node in names or other is job]
-        with table.fork():
+        with table.fork(), self.plugin_values.paused():
             for uid in (*gone, *self.leaving):
                 if table.node_of(uid) is not None:
                     table.remove_pod(uid)

@@ -141,6 +141,9 @@ class Run:
     @contextmanager
     def _open(self, table: str) -> Iterator[pq.ParquetFile]:
         path = self.path / f"{_known_table(table)}.parquet"
+        if table == "plugin_values" and table not in self.counts:
+            hint = "call cycle.record(...) or plan.record(...) in a plugin"
+            raise InputError("no plugin has recorded a value", where=self.label, hint=hint)
         try:
             with pq.ParquetFile(path) as file:
                 yield file

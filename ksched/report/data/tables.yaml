@@ -177,6 +177,14 @@ optional:
     columns:
       job: [text, "As in `jobs`."]
 
+  plugin_values:
+    row: "One row per call of `record` by a plugin, if there was any. Each keyword adds a column, which is empty where a
+      call left it out."
+    columns:
+      t_us: [time, "When it was called."]
+      plugin: [text, "The plugin; empty for `objects.record`."]
+      pod: [text, "Namespace and name of the cycle's pod; empty without a cycle."]
+
   recorded:
     row: "One row per job whose real start time is in the trace, unless edits changed the load or the nodes."
     columns:
