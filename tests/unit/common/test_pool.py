@@ -89,6 +89,7 @@ def prepare_with_files(folder, how):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("how", "per_process"), [("plain", None), ("plain", 1), ("plain", 10), ("user code", 1)])
+@pytest.mark.sample(2)
 def test_workers_flush_their_own_files_and_run_their_own_exit_handlers(tmp_path, how, per_process):
     with Pool(partial(prepare_with_files, tmp_path, how), Rules(per_process)) as pool:
         for name in "ab":
@@ -110,6 +111,7 @@ def start_solver(then, context, report):
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["plain", "user code"])
 @pytest.mark.parametrize("then", ["return", "loop"])
+@pytest.mark.sample(2)
 def test_a_subprocess_gets_the_callers_signals_and_ends_with_its_worker(how, then):
     reports = []
     with Pool(partial(prepare, how), Rules(1)) as pool:
