@@ -86,7 +86,7 @@ _KINDS = (
     _Kind("a Kubernetes audit log", r'\A\s*\{.*"audit\.k8s\.io/', _convert("audit-log"), ("audit-log",)),
     _Kind(
         "Kubernetes objects, as kubectl prints them",
-        r'\A\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)'
+        r'\A((```|//|#).*\n)*\s*[{[](?s:.*)"apiVersion"\s*:(?!\s*"kubescheduler)|^(- )?apiVersion: +(?!kubescheduler)'
         r'|\A\s*\{\s*("kind"\s*:\s*"\w*List"|"items"\s*:)|\A\s*(kind: +\w*List$|items:)'
         r'|\A\s*\{\s*"metadata"\s*:\s*\{\s*"selfLink"',
         f"for nodes and pods, {_convert('kubectl')}",

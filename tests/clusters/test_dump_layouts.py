@@ -149,6 +149,13 @@ def test_a_pod_that_cannot_be_read_marks_its_node(tmp_path):
     assert constraints == {"apps-1": "the requests of pod shop/odd (it cannot be read)"}
 
 
+def test_a_dump_that_was_copied_from_markdown_is_recognized(tmp_path):
+    path = small().write(tmp_path)
+    path.write_text(f"```json\n{path.read_text(encoding='utf-8')}\n```\n", encoding="utf-8")
+    with pytest.raises(InputError, match="belong to Markdown"):
+        ksched.load_trace(path)
+
+
 def test_an_archive_is_to_be_unpacked(tmp_path):
     with tarfile.open(tmp_path / "bundle.tar.gz", "w:gz") as archive:
         archive.add(small().write(tmp_path))
