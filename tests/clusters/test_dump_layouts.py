@@ -130,6 +130,7 @@ def test_commands_answer_alike_for_a_folder_its_files_and_a_pipe(tmp_path, monke
         (2, "100m", "-1", "Pod shop/web-7c9-0"),
         (2, '"cpu": "100m"', '"nvidia.com/gpu": 1, "amd.com/gpu": 1', "Pod shop/web-7c9-0"),
         (2, "2026-03-01T00:00:05Z", "yesterday", "Pod shop/web-7c9-1"),
+        (0, '"name": "apps-0"', '"name": null', "Node"),
         (0, "16777212Ki", "-1", "Node apps-1"),
     ],
 )
@@ -154,6 +155,14 @@ def test_a_dump_that_was_copied_from_markdown_is_recognized(tmp_path):
     path.write_text(f"```json\n{path.read_text(encoding='utf-8')}\n```\n", encoding="utf-8")
     with pytest.raises(InputError, match="belong to Markdown"):
         ksched.load_trace(path)
+
+
+def test_a_needed_kind_of_an_unknown_version_is_not_skipped_silently(tmp_path):
+    dump = small()
+    dump.add("PodDisruptionBudget", "web", "shop")["apiVersion"] = "policy/v9"
+    dump.add("ConfigMap", "web", "shop")
+    (warning,) = import_dump([dump.write(tmp_path)]).manifest.warnings
+    assert warning.names == ("PodDisruptionBudget",)
 
 
 def test_an_archive_is_to_be_unpacked(tmp_path):

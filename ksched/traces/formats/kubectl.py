@@ -37,7 +37,7 @@ from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.node_rows import usable_node
-from ksched.traces.kubernetes.reduction import CLAIM, Json, at, namespace_of, selected_labels
+from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
 from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
@@ -55,6 +55,9 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
         if skipped := getattr(warning.message, "skipped", None):
             if skipped.reason != "irrelevant-kind":
                 record.warn(skipped.reason, text, count=skipped.number, names=skipped.names)
+            elif kinds := sorted({*KINDS, "Node", "Pod", HorizontalPodAutoscaler.KIND}.intersection(skipped.names)):
+                text = f"objects with an unknown apiVersion are left out: {', '.join(kinds)}"
+                record.warn("unknown-version", text, names=kinds)
         elif not issubclass(warning.category, UnknownFieldWarning):
             record.warn("manifest", text)
     record.files = dump.files

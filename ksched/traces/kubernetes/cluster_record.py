@@ -145,7 +145,7 @@ class ClusterRecord:
 
     def place(self, kind: str, namespace: str, name: str) -> str:
         """Name a node or pod for an error, with its file if that is known."""
-        title = f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}"
+        title = f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}".rstrip()
         file = self.files.get((kind, namespace or DEFAULT_NAMESPACE, name))
         return f"{file}: {title}" if file else title
 

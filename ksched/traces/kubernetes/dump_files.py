@@ -89,7 +89,7 @@ class DumpFiles:
             for item in _members(data.get("items")):
                 self._note(item, file, kind.removesuffix("List"))
         elif kind in ("Node", "Pod"):
-            key = namespace_of(data), str(at(data, "metadata.name"))
+            key = namespace_of(data), str(at(data, "metadata.name") or "")
             if kind == "Node" and self.files.get((kind, *key), file) != file:
                 self.repeated_nodes = file
             self.files[kind, *key] = file
