@@ -112,7 +112,7 @@ def why_no_verdict(plan: Plan) -> str:
         return NEEDS_DRAWS
     count = len(seeds) - any("resampled" in one for one in replicates)
     tests = len(plan.experiment.document.data.get("primary", ())) or USUAL_TESTS
-    return unreachable(count, tests, replicates[0].get("kind", "seed"))
+    return unreachable(count, tests, replicates[0].get("kind", "seed"), all("resampled" in one for one in replicates))
 
 
 def _is_small(plan: Plan) -> bool:

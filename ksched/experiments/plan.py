@@ -85,6 +85,8 @@ class Plan:
     """By trace name. They belong to the plan because runs are shared between traces with equal tables."""
     most_pods: int = 0
     """The number of pods in the longest trace."""
+    tuned_runs: tuple[str, ...] = ()
+    """The IDs of the runs whose policy was tuned on their recorded trace. They give no verdict."""
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -100,6 +102,7 @@ class Plan:
             "axes": experiment.axis_values,
             "unresolved": self.unresolved,
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
+            **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
             "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
         }
 

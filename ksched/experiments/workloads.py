@@ -24,7 +24,7 @@ from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
-from ksched.traces.edit.resampling import Unit, block_length
+from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -92,7 +92,7 @@ class Workloads:
         self._resolved: dict[str, RunWorkload] = {}
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
-        self._block = cache(lambda source, edits: block_length(self._build(source, edits).tables()))
+        self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
         self._summary = cache(self._summarize)
         self.nodes = cache(self._all_nodes)
 
@@ -131,7 +131,7 @@ class Workloads:
             source = self._source(model, seed if options and options.draws and not unit else None)
             undrawn = edits.model_copy(update={"draw": None})
             if unit and seed != replicates.RECORDED_SEED:
-                edits = edits.model_copy(update={"draw": abs(seed), "resample": unit})
+                edits = edits.model_copy(update={"draw": abs(seed), "resample": unit, "blocks": BLOCKS})
         with _located(fragment) if edits.draw and unit else nullcontext():
             trace = self._summary(source, _as_json(edits))
         estimates = model.replay.estimates
@@ -147,8 +147,8 @@ class Workloads:
         if unit and found.replicate is not None:
             label = "the trace itself" if seed == replicates.RECORDED_SEED else found.replicate["label"]
             with _located(fragment):
-                block = {"block_us": self._block(source, _as_json(undrawn))} if unit == "days" else {}
-            return replace(found, replicate=found.replicate | {"resampled": unit, "label": label} | block)
+                parts = self._parts(source, _as_json(undrawn), unit)
+            return replace(found, replicate=found.replicate | {"resampled": unit, "label": label} | parts)
         return found
 
     def is_resampled(self, fragment: Fragment) -> bool:

@@ -157,7 +157,11 @@ class Capacity:
             return f"not reached: with {self._amount(easiest)}, {why}"
         point = points[answer.value]
         parts = [self._amount(answer.value) + " or more" * answer.at_limit]
-        if len(point.replicates) > 1:
+        if point.is_resampled:
+            parts[0] += " on the trace itself"
+            if answer.every_replicate is not None:
+                parts.append(f"{self._amount(answer.every_replicate)} for the worst of its draws")
+        elif len(point.replicates) > 1:
             every = answer.every_replicate
             rest = "" if every in (None, answer.value) else f", and in all with {self._amount(every or 0)}"
             parts.append(f"met in {point.met_by} of {len(point.replicates)} replicates{rest}")

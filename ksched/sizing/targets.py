@@ -106,6 +106,8 @@ class Point:
     """Those of its first run."""
     model_match: str = ""
     """The simulated and the recorded wait, if the trace has one."""
+    is_resampled: bool = False
+    """Whether ``overall`` is a recorded trace, and the replicates are draws from it."""
 
     def _meets(self, sample: Sample) -> bool:
         return not sample.unserved and all(map(Target.holds, self.targets, sample.values))
@@ -179,7 +181,8 @@ def measure(
                 f"{target.name} is that of the whole replay, since the jobs that are not measured fare worse"
             )
     match = model_match([RunTables(runs[policy]) for runs in grid.replays(workload, windows=False)[0].values()], policy)
-    return Point(targets, Sample(tuple(values[:-1]), unserved, values[-1]), tuple(replicates), tuple(warnings), match)
+    together = Sample(tuple(values[:-1]), unserved, values[-1])
+    return Point(targets, together, tuple(replicates), tuple(warnings), match, workload in grid.resampled)
 
 
 def _short_of_replicas(run: RunTables, patience_s: float, excused: Container[tuple[str, int]]) -> int:

@@ -16,7 +16,7 @@ from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.edit.resampling import Unit
+from ksched.traces.edit.resampling import Unit, describe_parts
 from ksched.traces.edit.tables import time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.sources import load_trace
@@ -30,8 +30,6 @@ WARM_UP_SHARE = 0.25
 _SEEDS_APART = 1_000_003
 RECORDED_SEED = 0
 """The seed that selects a resampled trace itself."""
-MOST_RESAMPLED = {"workloads": 3000, "pods": 6000}
-"""The most rows of a trace that is resampled without being asked."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
 
@@ -59,7 +57,7 @@ class ReplicateOptions(Options):
     )
     resample: Unit | None = Field(
         None,
-        description="what the draws resample: blocks of days (shorter ones in a trace of up to three days), or users; "
+        description="what the draws resample: blocks of days (shorter ones in a trace of up to six days), or users; "
         "default: days, unless the trace has a generator",
     )
     windows: PositiveInt | None = Field(
@@ -222,23 +220,21 @@ def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
     return max(window.start - zero, 0), window.end - zero
 
 
-def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False) -> dict[str, int] | None:
-    """Choose ``replicates`` for a trace; None if it has no times, few jobs, or few distinct arrival times.
+def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False) -> dict[str, Any] | None:
+    """Choose ``replicates`` for a timed replay; None if the trace has few jobs, or few distinct arrival times.
 
-    A generated trace gets ``draws``, and so does a small recorded one with ``resample``. Others get windows.
+    A generated trace gets ``draws``, and so does a recorded one with ``resample``. Others get windows.
     """
-    if trace.manifest.replay_mode != "timestamp":
-        return None
+    config = generator_of(trace)
     with suppress(InputError):
-        config = generator_of(trace)
-        if config and build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
+        if draws and config and build_trace(generated_source(config), "", None).content_hash == trace.content_hash:
             for draw in range(1, draws + 1):  # a draw can fail to meet the load target
                 build_trace(generated_source(config, draw), "", None)
             return {"draws": draws}
-        is_small = all(trace.manifest.rows[name] <= most for name, most in MOST_RESAMPLED.items())
-        if resample and config is None and is_small and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
-            edit_trace(trace, TraceEdits(draw=1))
-            return {"draws": draws}
+    if draws and resample and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
+        with suppress(InputError):
+            describe_parts(trace.tables(), "days")
+            return {"draws": draws} if config is None else {"draws": draws, "resample": "days"}
     for count in _SUGGESTED_WINDOWS:
         if trace.workloads.num_rows >= count * _MIN_WINDOW_JOBS:
             with suppress(InputError):

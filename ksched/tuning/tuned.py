@@ -12,7 +12,7 @@ from ksched.common.encoding import printable
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, Experiment, load_experiment
-from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.plan import Plan, PlannedRun, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import update_dataset
 from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
@@ -24,7 +24,9 @@ from ksched.report.analysis.primary import Key, find_name
 from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
+from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
+from ksched.traces.edit import TraceEdits
 from ksched.tuning.candidates import check_train, searched_policy, with_candidates
 
 if TYPE_CHECKING:
@@ -182,6 +184,11 @@ class _Tuning:
                 where=where,
                 hint="name seeds or traces that the experiment itself does not have",
             )
+        if _runs_on_training_trace(evaluation_plan, training):
+            return (
+                "training and evaluation use the jobs of the same recorded trace, so the tuned policy gets no "
+                "verdict. Give 'train' a separate trace or period (edit: {to: 12h})",
+            )
         arrivals = {_arrivals(spec) for spec in evaluation_plan.selected if "replicate" not in spec.config}
         if any(spec.trace["mode"] != "inflate" and _arrivals(spec) in arrivals for spec in training.selected):
             return (
@@ -225,9 +232,11 @@ class _Tuning:
         names = [self.policy] if len(best) == 1 else [f"{self.policy}-{trial.number}" for trial in best]
         chosen = {name: trial.values for name, trial in zip(names, best, strict=True)}
         held_out = with_candidates(self.experiment, self.policy, chosen)
-        sweep = run_plan(
-            make_plan(held_out, data=self.data), self.output, jobs=self.jobs, executor=self.executor, progress=False
-        )
+        plan = make_plan(held_out, data=self.data)
+        seen = _runs_on_training_trace(plan, self._training_plan(chosen))
+        tuned_runs = [run.spec.run_id for run in seen if all(cell["policy"] in names for cell in run.cells)]
+        plan = replace(plan, tuned_runs=tuple(tuned_runs))
+        sweep = run_plan(plan, self.output, jobs=self.jobs, executor=self.executor, progress=False)
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
 
@@ -313,6 +322,19 @@ def _samples(plan: Plan) -> set[tuple[str, str]]:
     """Identify the jobs that a plan measures: by their arrivals and by the seed, which may select a window of them."""
     selected = {spec.run_id for spec in plan.selected}
     return {(run.spec.group, cell[SEED]) for run in plan.runs if run.spec.run_id in selected for cell in run.cells}
+
+
+def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun]:
+    """List the runs on a resampled trace whose recorded jobs the search has seen, in whichever draw."""
+    seen = {_recorded_jobs(spec) for spec in training.selected}
+    resampled = [run for run in evaluation.runs if "resampled" in run.spec.config.get("replicate", ())]
+    return [run for run in resampled if _recorded_jobs(run.spec) in seen]
+
+
+def _recorded_jobs(spec: RunSpec) -> tuple[object, ...]:
+    """Identify a run's jobs by their trace and the edits that select some of them."""
+    edits = TraceEdits.model_validate_json(spec.trace_edits or "{}")
+    return spec.trace_source, edits.begin, edits.to, edits.where
 
 
 def _arrivals(spec: Any) -> str:

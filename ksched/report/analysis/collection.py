@@ -11,7 +11,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting import states
-from ksched.accounting.arrays import Bools
+from ksched.accounting.arrays import Bools, Floats
 from ksched.errors import PluginError
 from ksched.report.analysis.diagnosis import (
     Fingerprint,
@@ -39,6 +39,7 @@ RETAINED_PODS = 200_000
 """Pods of the runs whose tables stay in memory for the charts."""
 _RUN_OVERHEAD = 1000
 """Memory of a run's other tables, counted in pods."""
+_PERIODS = 50
 
 
 @dataclass
@@ -54,6 +55,8 @@ class Collected:
     runs: dict[Cell, Run] = field(default_factory=dict)
     overall: dict[Cell, dict[tuple[str, str], Overall]] = field(default_factory=dict)
     """cell -> (metric, part) -> its value over all jobs of the replay, if the metric leaves some out."""
+    times_by_period: dict[tuple[str, str], Floats] = field(default_factory=dict)
+    """(workload, policy) -> the jobs' total wait and JCT in each period of arrival, on a resampled trace itself."""
     overlap: list[dict[str, Any]] = field(default_factory=list)
     censoring: list[dict[str, Any]] = field(default_factory=list)
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
@@ -107,6 +110,8 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                         if policy != grid.baseline and pair in references:
                             collected.overlap.append(_overlap(key, tables, references[pair]))
                 collected.overall[workload, first, policy] = _over_all_jobs(collected, stored, known)
+                if first == ALL_WINDOWS and workload in grid.resampled and stored.run.pending_time_meaningful:
+                    collected.times_by_period[workload, policy] = _times_by_period(stored.measured)
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
@@ -138,6 +143,14 @@ def _collect_pair(
     collected.values[key] = _values(collected, tables, known)
     if reference is not None and reference is not tables:
         _collect_common(collected, key, tables, reference, baseline, known)
+
+
+def _times_by_period(tables: RunTables) -> Floats:
+    jobs = tables.job_records[["t_submit_us", "wait_s", "jct_s"]].astype("float64").fillna(0.0)
+    begin, end = tables.interval_us
+    arrivals = jobs["t_submit_us"].clip(begin, end)
+    totals = [np.histogram(arrivals, _PERIODS, (begin, end), weights=jobs[name])[0] for name in ("wait_s", "jct_s")]
+    return np.array(totals)
 
 
 def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]) -> dict[str, dict[str, float]]:

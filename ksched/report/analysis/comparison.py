@@ -23,7 +23,15 @@ from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
-from ksched.report.analysis.estimates import OBJECTIONS, Estimate, estimate, pair_values
+from ksched.report.analysis.estimates import (
+    OBJECTIONS,
+    Estimate,
+    estimate,
+    pair_values,
+    trace_objection,
+    typical_of,
+    why_no_bootstrap,
+)
 from ksched.report.analysis.grid import Grid, baseline_of, joined
 from ksched.report.analysis.primary import (
     Key,
@@ -47,6 +55,9 @@ from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Function, Metric, metrics_of
 from ksched.report.page.numbers import change
+from ksched.report.statistics.samples import Floats
+from ksched.report.statistics.signed_ranks import TypicalChange
+from ksched.report.statistics.trace_bootstrap import trace_change
 
 SIGNIFICANT = 0.05
 """Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
@@ -119,7 +130,8 @@ class Comparison:
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
             ``per_replay`` then hold the value of all windows measured together.
         resampled: The workloads whose pairs are draws of a recorded trace, with "days" or "users". These then hold
-            the values of the trace itself.
+            the values of the trace itself. ``typical*`` is its own change, with a bootstrap interval; the other
+            intervals and tests are NaN, and the counts of draws are no evidence.
 
     Examples:
         >>> comparison = ksched.compare(ksched.open_results("results/example"))
@@ -156,6 +168,7 @@ class Comparison:
     _estimates: Mapping[tuple[str, ...], Estimate] = field(default_factory=dict, repr=False, compare=False)
     _per_replay: pd.DataFrame | None = field(default=None, repr=False, compare=False)
     resampled: Mapping[str, str] = field(default_factory=dict)
+    _times_by_period: Mapping[tuple[str, str], Floats] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def per_replay(self) -> pd.DataFrame:
@@ -365,8 +378,33 @@ def compare(
         _per_replay=per_replay,
         continuous=grid.continuous,
         variants=grid.variants,
-        resampled={w: next(iter(grid.of(w)[0][1].values())).replicate["resampled"] for w in grid.resampled},
+        resampled={w: grid.replicate(w)["resampled"] for w in grid.resampled},
+        _times_by_period=collected.times_by_period,
     )
+
+
+def change_between(comparison: Comparison, workload: str, key: Key, policy: str, rival: str) -> TypicalChange:
+    """Estimate the change from a rival to a policy like one from the baseline; undefined if it cannot be tested."""
+    metric = comparison.metrics[key[0]]
+    replicates = []
+    overall = []
+    for side, other in ((policy, rival), (rival, policy)):
+        # The baseline has no rows of its own: its values are in those of the other side.
+        owner, name = (other, "baseline") if side == comparison.baseline else (side, "value")
+        replicates.append(comparison.paired_values(owner, workload, *key)[name])
+        overall.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
+    paired = pd.concat(replicates, axis=1, join="inner", ignore_index=True)
+    values, reference = paired.to_numpy(dtype=np.float64).T
+    grid = comparison._grid
+    if grid is not None and workload in grid.resampled:
+        objection = trace_objection(grid, comparison._times_by_period, metric, workload, (policy, rival))
+        has_own_replays = {comparison.baseline, policy, rival} <= grid.resampled[workload].keys()
+        if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
+            return TypicalChange()
+        return trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
+    if workload in comparison.continuous or len(paired.drop_duplicates()) < 2:
+        return TypicalChange()
+    return typical_of(metric, values, reference)
 
 
 def pairs_and_estimates(

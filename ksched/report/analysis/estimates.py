@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 import numpy as np
 
@@ -14,18 +15,25 @@ from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.grid import Grid
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
+from ksched.report.statistics import samples, trace_bootstrap
 from ksched.report.statistics.samples import Floats
-from ksched.report.statistics.signed_ranks import TypicalChange, typical_change
+from ksched.report.statistics.signed_ranks import TypicalChange, fewest_replicates, typical_change
 
 WINDOWS = "the windows of one replay are not independent"
-"""Why a difference between continuous replays has no interval. A row's note begins with it."""
 OPPOSITE_MEANS = "the means point the other way"
 NOT_OVERALL = "the jobs that are not measured offset it"
-NOT_ON_TRACE = "the trace itself does not confirm it"
-OBJECTIONS = (OPPOSITE_MEANS, NOT_OVERALL, NOT_ON_TRACE)
-"""Why a significant typical change has no verdict. A row's note begins with the objection."""
+FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
+TUNED_ON_TRACE = "the policy was tuned on this trace"
+OBJECTIONS = (OPPOSITE_MEANS, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
+"""Why a significant change has no verdict. A row's note begins with the objection."""
+NO_OWN_REPLAY = "the trace itself has no value"
+FEW_USERS = f"the trace has fewer than {trace_bootstrap.PARTS} users"
+FEW_BLOCKS = "these draws of ksched 0.5.0 have too few blocks (run the experiment again)"
+NOT_IN_DRAWS = "no draw repeats the difference"
+NO_INTERVAL = (WINDOWS, NO_OWN_REPLAY, FEW_USERS, FEW_BLOCKS, NOT_IN_DRAWS)
+"""Why a difference has no interval, however many replicates there are. A row's note begins with the reason."""
 WAIT_OFFSET_S = 1.0
-"""Added to waits before a ratio is taken, since they can be zero."""
+"""Added to a pair of waits of which one is zero, before their ratio is taken."""
 
 
 @dataclass(frozen=True)
@@ -35,7 +43,7 @@ class Estimate:
     Attributes:
         found: The difference of the means; for a recorded trace, that of the trace itself.
         relative: The same in percent of the baseline, as (estimate, low, high).
-        typical: The typical change over independent replicates, which the verdict rests on.
+        typical: The typical change over independent replicates, or a recorded trace's own. The verdict rests on it.
         whole: The values over all jobs, if the metric leaves some out.
         objection: One of :data:`OBJECTIONS` if something speaks against the sign of ``typical``.
     """
@@ -53,17 +61,22 @@ class Estimate:
 
     def as_row(self) -> dict[str, float]:
         """Return the values, the changes and their intervals under their names in a comparison's frame."""
-        found, typical = self.found, self.typical
+        found = self.found
         row = {"value": found.value, "baseline": found.baseline, "diff": found.difference}
         row |= {"lo": found.low, "hi": found.high}
         row |= dict(zip(("relative", "relative_lo", "relative_hi"), self.relative, strict=True))
-        row |= {"typical": typical.estimate, "typical_lo": typical.low, "typical_hi": typical.high}
-        return row | {"typical_is_relative": typical.is_relative, "p_typical": typical.p}
+        return row | typical_row(self.typical)
 
     def whole_row(self) -> dict[str, float]:
         """Return :meth:`as_row` for the values over all jobs."""
         assert self.whole is not None
         return _exact(self.whole.value, self.whole.baseline).as_row()
+
+
+def typical_row(typical: TypicalChange) -> dict[str, float]:
+    """Return a change, its interval and its test under their names in a comparison's frame."""
+    row = {"typical": typical.estimate, "typical_lo": typical.low, "typical_hi": typical.high}
+    return row | {"typical_is_relative": typical.is_relative, "p_typical": typical.p}
 
 
 def pair_values(
@@ -89,41 +102,88 @@ def estimate(
 ) -> Estimate:
     """Estimate the difference of a (policy, workload, metric, part) from its values in each pair."""
     policy, workload, _, part = key
+    sides = (policy, grid.baseline)
     typical = typical_of(metric, values, baseline)
     counts = TypicalChange(lower=typical.lower, tied=typical.tied, higher=typical.higher)
     n = counts.lower + counts.tied + counts.higher
     seeds = [pair for pair, _ in grid.of(workload)]
-    itself = None
-    if all((workload, ALL_WINDOWS, side) in collected.values for side in (policy, grid.baseline)):
-        itself = _exact(*pair_values(collected, metric, part, (workload, ALL_WINDOWS, policy), grid.baseline))
+    on_trace = (math.nan, math.nan)
+    if all((workload, ALL_WINDOWS, side) in collected.values for side in sides):
+        on_trace = pair_values(collected, metric, part, (workload, ALL_WINDOWS, policy), grid.baseline)
 
     def over_all_jobs(pairs: Sequence[str]) -> unmeasured.Check | None:
-        sides = (collected.overall_of(workload, pairs, side, metric.name, part) for side in (policy, grid.baseline))
-        return unmeasured.check(*sides)
+        return unmeasured.check(*(collected.overall_of(workload, pairs, side, metric.name, part) for side in sides))
 
     if workload in grid.continuous:
-        assert itself is not None
+        itself = _exact(*on_trace)
         found = itself.found
         if found.n and len(seeds) > 1:
             note = WINDOWS if found.difference or counts.tied < n else statistics.TIED
             found = replace(found, n=max(n, 1), note=note)
         return Estimate(found, itself.relative, counts, over_all_jobs([ALL_WINDOWS]))
-    found = statistics.paired_difference(values, baseline, key="\0".join(key))
-    if found.note in (statistics.SINGLE, statistics.NO_REPLICATION, statistics.TIED, statistics.NO_PAIRS):
-        typical = counts
-    result = Estimate(found, statistics.relative_difference(values, baseline), typical, over_all_jobs(seeds))
-    sign = np.sign(typical.estimate)
-    objections = {OPPOSITE_MEANS: np.sign(found.difference) != sign, NOT_OVERALL: result.is_contradicted}
     if workload in grid.resampled:
-        if itself is not None and itself.found.n and found.n:
-            note = found.note if found.difference or not itself.found.difference else ""
-            own = {name: getattr(itself.found, name) for name in ("value", "baseline", "difference")}
-            found = replace(found, **own, low=math.nan, high=math.nan, note=note)
-            result = Estimate(found, itself.relative, typical, over_all_jobs([ALL_WINDOWS]))
-            objections[NOT_OVERALL] |= result.is_contradicted
-        objections[NOT_ON_TRACE] = itself is None or np.sign(itself.found.difference) != sign
-    has_sign = typical.low > 0 or typical.high < 0
-    return replace(result, objection=next((text for text, holds in objections.items() if holds and has_sign), ""))
+        result = _of_resampled(grid.replicate(workload), metric, on_trace, values, baseline, counts)
+        result = replace(result, whole=over_all_jobs([ALL_WINDOWS]))
+        objection = trace_objection(grid, collected.times_by_period, metric, workload, sides)
+    else:
+        found = statistics.paired_difference(values, baseline, key="\0".join(key))
+        if found.note in (statistics.SINGLE, statistics.NO_REPLICATION, statistics.TIED, statistics.NO_PAIRS):
+            typical = counts
+        result = Estimate(found, statistics.relative_difference(values, baseline), typical, over_all_jobs(seeds))
+        objection = OPPOSITE_MEANS if np.sign(found.difference) != np.sign(typical.estimate) else ""
+    if not objection and result.is_contradicted:
+        objection = NOT_OVERALL
+    has_sign = result.typical.low > 0 or result.typical.high < 0
+    return replace(result, objection=objection) if has_sign else result
+
+
+def _of_resampled(
+    replicate: Mapping[str, Any],
+    metric: Metric,
+    on_trace: tuple[float, float],
+    values: Floats,
+    baseline: Floats,
+    counts: TypicalChange,
+) -> Estimate:
+    """Estimate a recorded trace's own difference. No statistic treats its draws as independent."""
+    values, baseline = samples.pairs(values, baseline)
+    itself = _exact(*on_trace)
+    note = why_no_bootstrap(replicate)
+    if not len(values):
+        return itself
+    if not itself.found.n:
+        itself = _exact(float(values.mean()), float(baseline.mean()))
+        note = NO_OWN_REPLAY
+    if counts.tied == len(values):
+        note = NOT_IN_DRAWS if itself.found.difference else statistics.TIED
+    change = counts
+    if not note:
+        change = trace_bootstrap.trace_change(on_trace, values, baseline, relative=metric.unit != "%")
+        change = replace(change, lower=counts.lower, tied=counts.tied, higher=counts.higher)
+    found = replace(itself.found, n=len(values), note=note, method=trace_bootstrap.METHOD)
+    return Estimate(found, itself.relative, change)
+
+
+def why_no_bootstrap(replicate: Mapping[str, Any]) -> str:
+    """Say why the draws that a run's ``replicate`` describes cannot give a standard error; "" if they can."""
+    if "parts" not in replicate:
+        return FEW_BLOCKS
+    return FEW_USERS if replicate["parts"] < trace_bootstrap.PARTS else ""
+
+
+def trace_objection(
+    grid: Grid, times_by_period: Mapping[tuple[str, str], Floats], metric: Metric, workload: str, sides: Sequence[str]
+) -> str:
+    """Return what speaks against a significant difference between two policies on a resampled trace, or ""."""
+    if any(run.run_id in grid.tuned_runs for policy, run in grid.resampled[workload].items() if policy in sides):
+        return TUNED_ON_TRACE
+    own, other = (times_by_period.get((workload, side)) for side in sides)
+    if own is None or other is None or not unmeasured.is_job_time(metric):
+        return ""
+    # If all waiting comes from two incidents, most draws repeat their ratio exactly, and the spread hides how few
+    # they are. They must be as many as a sign test needs.
+    incidents = (~np.isclose(own, other, rtol=1e-12)).any(axis=0).sum()
+    return FEW_INCIDENTS if 0 < incidents < fewest_replicates() else ""
 
 
 def _exact(value: float, baseline: float) -> Estimate:

@@ -51,11 +51,13 @@ class Grid:
             policies that use them; the baseline has their first values.
         continuous: The workloads whose pairs are windows of one replay per policy.
         resampled: The workloads whose pairs are draws of a recorded trace, each with the trace's own run by policy.
+        tuned_runs: The IDs of the runs whose policy was tuned on their recorded trace.
     """
 
     def __init__(self, results: Results, reference: Mapping[str, str]) -> None:
         axes = results.axes
         self.reference = reference
+        self.tuned_runs = frozenset(results.plan.get("tuned_runs", ()))
         self._users = _variant_axes(results, reference)
         self.variants = tuple(self._users)
         self.baseline = self.policy_of({name: axes[name][0] for name in self.variants} | dict(reference))
@@ -116,6 +118,11 @@ class Grid:
     def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
         """Return (pair, policy -> run) of a workload, by seed."""
         return sorted(self.pairs.get(workload, {}).items(), key=lambda item: natural_key(item[0]))
+
+    def replicate(self, workload: str) -> Mapping[str, Any]:
+        """Return the description of a workload's first window or draw."""
+        runs = next(iter(self.pairs[workload].values()))
+        return next(iter(runs.values())).replicate
 
     def unpaired(self) -> list[str]:
         """Describe the runs that could not be paired."""

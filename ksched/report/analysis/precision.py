@@ -17,13 +17,14 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
 from ksched.report.analysis.comparison import pairs_and_estimates
-from ksched.report.analysis.estimates import WINDOWS, Estimate
+from ksched.report.analysis.estimates import NO_INTERVAL, Estimate
 from ksched.report.analysis.primary import find_name
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
 from ksched.report.page.terms import name_of
+from ksched.report.statistics import trace_bootstrap
 from ksched.report.statistics.power import LEAST
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
@@ -82,6 +83,7 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
     if target.part:
         pairs = pairs[pairs["part"] == target.part]
     states: dict[str, tuple[float, statistics.Precision]] = {}
+    resampled: set[str] = set()
     for (policy, workload, part), group in pairs.groupby(["policy", "workload", "part"], sort=False):
         estimate = estimates.get((str(policy), str(workload), target.metric.name, str(part)))
         base = math.nan if estimate is None else abs(estimate.found.baseline)
@@ -95,8 +97,13 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
         if estimate is not None:
             width = target.width * base / 100 if target.relative else target.width
             states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate))
+            if estimate.found.method == trace_bootstrap.METHOD:
+                resampled.add(label)
     enough = bool(states) and all(state.enough for _, state in states.values())
     stop = Stop(enough, _text(target, states, len(seeds), total, enough))
+    if resampled and all(state.enough or label in resampled for label, (_, state) in states.items()):
+        # Drawing on until the spread happens to be small would only understate the standard error.
+        stop = Stop(True, _text_of_trace(target, states, enough))
     record = {"enough": enough, "text": stop.text, "run_ids": sorted({run.run_id for run in results.finished})}
     with replacing(directory / STOP_FILE, "cannot write") as file:
         file.write_text(json.dumps(record, indent=1) + "\n", encoding="utf-8")
@@ -106,7 +113,7 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
 def _as_displayed(state: statistics.Precision, estimate: Estimate) -> statistics.Precision:
     """Judge by the interval that the report shows: that of the typical change, which windows do not have."""
     typical, found = estimate.typical, estimate.found
-    if math.isnan(typical.estimate) and not found.note.startswith(WINDOWS):
+    if math.isnan(typical.estimate) and not found.note.startswith(NO_INTERVAL):
         return state
     width = (typical.high - typical.low) * (abs(found.baseline) / 100 if typical.is_relative else 1)
     needed = math.ceil(found.n * (width / state.target) ** 2) if math.isfinite(width) else state.needed
@@ -127,9 +134,7 @@ def _text(
     )
     if not states:
         return f"{asked}: it has no value in any pair of the first {seeds} of {total} seeds."
-    label, (base, widest) = max(states.items(), key=lambda item: _share(item[1][1]))
-    unit = target.metric.unit
-    width = f"{100 * widest.width / base:.3g} %" if target.relative else scale(unit, base).value(widest.width)
+    label, widest, width = _widest(target, states)
     if enough:
         return (
             f"{asked}: reached after {seeds} of {total} seeds (widest: {label}, {width}). Sequential stopping "
@@ -139,6 +144,27 @@ def _text(
         return f"{asked}: not reached with {seeds} of {total} seeds ({label} has no interval)."
     needed = f"about {max(widest.needed, seeds + 1):,} seeds would be needed"
     return f"{asked}: not reached with {seeds} of {total} seeds (widest: {label}, {width}; {needed})."
+
+
+def _text_of_trace(
+    target: PrecisionTarget, states: Mapping[str, tuple[float, statistics.Precision]], enough: bool
+) -> str:
+    label, widest, width = _widest(target, states)
+    detail = f"{label} has no interval" if math.isnan(widest.width) else f"widest: {label}, {width}"
+    return (
+        f"A 95% CI of at most {target.width_text} was {'reached' if enough else 'not reached'} ({detail}). "
+        "More draws of a recorded trace do not narrow its interval; only a longer trace does."
+    )
+
+
+def _widest(
+    target: PrecisionTarget, states: Mapping[str, tuple[float, statistics.Precision]]
+) -> tuple[str, statistics.Precision, str]:
+    """Return the label of the interval that is furthest from the target, its state, and its width as text."""
+    label, (base, widest) = max(states.items(), key=lambda item: _share(item[1][1]))
+    if target.relative:
+        return label, widest, f"{100 * widest.width / base:.3g} %"
+    return label, widest, scale(target.metric.unit, base).value(widest.width)
 
 
 def _share(state: statistics.Precision) -> float:

@@ -20,6 +20,7 @@ from ksched.report.charts.spec import (
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
+    change_name,
     column_name,
     headline_columns,
     ordered,
@@ -96,7 +97,7 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
         mark("point", {"filled": True, "size": 90, "opacity": 1}, x=x, y=y, color=colour, shape=shape, tooltip=details),
     ]
     spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
-    caption = "Typical change with its unadjusted 95% CI; without one, that of the mean."
+    caption = f"{capitalised(change_name(comparison))} with its unadjusted 95% CI; without one, that of the mean."
     return [Figure("differences", title, caption, spec)]
 
 

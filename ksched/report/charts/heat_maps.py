@@ -18,8 +18,8 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import rows_of, separating_column
-from ksched.report.page.numbers import capitalised
+from ksched.report.page.headlines import change_name, rows_of, separating_column
+from ksched.report.page.numbers import capitalised, change, has_typical
 from ksched.report.views.node_use import node_use
 
 MOST_WORKLOADS = 80
@@ -77,7 +77,7 @@ def matrix(comparison: Comparison) -> list[Figure]:
     relative = bool(rows["unit"].iloc[0] != "%" and rows["relative"].notna().all())
     frame = rows[["policy", "workload", "verdict"]].copy()
     frame["difference"] = rows["relative" if relative else "diff"]
-    frame["low"], frame["high"] = (rows[f"relative_{end}" if relative else end] for end in ("lo", "hi"))
+    frame["change"] = [change(row) if has_typical(row) else "no CI" for row in rows.to_dict("records")]
     frame["gain"] = frame["difference"] * (1 if better == "higher" else -1) * rows["comparable"]
     frame["text"] = [
         f"{difference:+.2g}{'*' if p < SIGNIFICANT and verdict not in ('equal', 'undecided') else ''}".replace(
@@ -89,7 +89,8 @@ def matrix(comparison: Comparison) -> list[Figure]:
     unit = "% of the baseline" if relative else "in the metric's unit"
     x = category("policy", comparison.policies, axis={"orient": "top", "labelAngle": -30, "labelAlign": "left"})
     y = category("workload", comparison.workloads)
-    details = tooltip("workload", "policy", difference=unit, low="95% CI, lower", high="95% CI, upper")
+    details = tooltip("workload", "policy", difference=unit)
+    details.append({"field": "change", "type": "nominal", "title": f"{change_name(comparison)}, with 95% CI"})
     shades = {
         "domain": [-extreme, 0, extreme],
         "range": [VERDICT_COLOURS["worse"], "#f4f5f7", VERDICT_COLOURS["better"]],

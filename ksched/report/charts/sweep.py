@@ -18,8 +18,15 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.data.results import SEED_AXIS, is_number
-from ksched.report.page.headlines import HEADLINES, Column, heading, headline_columns, rows_of
-from ksched.report.page.numbers import scale
+from ksched.report.page.headlines import (
+    HEADLINES,
+    Column,
+    change_name,
+    heading,
+    headline_columns,
+    rows_of,
+)
+from ksched.report.page.numbers import has_typical, scale
 
 COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "less_work"]
 
@@ -38,7 +45,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
     to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
     ``less_work`` where it did less work than another.
 
-    The interval is that of the paired difference, so read it against the baseline it was paired with.
+    The interval is that of the change in the tables, so read it against the baseline it was paired with.
     """
     others = [a for a, values in comparison.results.axes.items() if len(values) > 1 and a not in (axis, SEED_AXIS)]
     rows = []
@@ -68,8 +75,10 @@ def _point(comparison: Comparison, policy: str, workload: str, column: Column) -
     row = comparison.row(policy, *key)
     if row is None or math.isnan(base):
         return None
-    y = base + row["diff"]
-    low, high = (y if math.isnan(row[side]) else base + row[side] for side in ("lo", "hi"))
+    y = low = high = base + row["diff"]
+    if has_typical(row):
+        unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
+        y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
     if min(row["value"], row["baseline"], y) >= 0:
         low = max(low, 0.0)
     return y, low, high, 0, own, str(row["verdict"])
@@ -124,7 +133,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     if len(lines) == 1:
         styles = {"color": styles["color"] | {"legend": None}}
     colour = styles["color"]
-    details = tooltip("line", x=axis, y="baseline + difference", lo="95% CI, lower", hi="95% CI, upper", own="mean")
+    details = tooltip("line", x=axis, y="baseline + change", lo="95% CI, lower", hi="95% CI, upper", own="mean")
     diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
     layers = [
         mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour),
@@ -147,7 +156,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         marked = f"Every point is paired with {comparison.baseline}{place}."
     if ringed:
         marked += " A ringed point did less work than another and cannot be the best."
-    caption = f"Baseline mean plus the mean paired difference, with its unadjusted 95% CI. {marked}"
+    caption = f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean. {marked}"
     return [Figure(f"sweep-{axis}", f"Sweep of {axis}", caption, spec)]
 
 

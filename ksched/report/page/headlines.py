@@ -92,6 +92,16 @@ def heading(comparison: Comparison, column: Column, *, marked: bool = True) -> s
     return column.title if is_primary or not marked else f"{column.title} (not tested)"
 
 
+def is_all_resampled(comparison: Comparison) -> bool:
+    """Return whether every workload is a recorded trace with draws."""
+    return set(comparison.resampled) == set(comparison.workloads)
+
+
+def change_name(comparison: Comparison) -> str:
+    """Name the change that has an interval: a recorded trace has its own, and replicates have a typical one."""
+    return "change" if is_all_resampled(comparison) else "typical change"
+
+
 def column_name(comparison: Comparison, column: Column) -> str:
     """Name a column's metric in a sentence."""
     return name_of(column.metric, comparison.metrics[column.metric].label(column.part), column.part)

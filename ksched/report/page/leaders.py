@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.estimates import typical_of
+from ksched.report.analysis.comparison import SIGNIFICANT, Comparison, change_between
 from ksched.report.page.headlines import Column, cell, column_scale
 from ksched.report.page.terms import clause
 from ksched.report.page.validity import preemption_conflict
@@ -81,15 +80,8 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
 
 def _p_of_lead(comparison: Comparison, workload: str, column: Column, leader: str, rival: str) -> float:
     """Test the typical change between two policies. It is 1 if that favours the rival, and NaN without a test."""
-    own, other = (comparison.paired_values(one, workload, column.metric, column.part) for one in (leader, rival))
-    if comparison.baseline in (leader, rival):
-        values = other.set_axis(["baseline", "value"], axis=1) if leader == comparison.baseline else own
-    else:
-        values = own[["value"]].join(other["value"].rename("baseline"), how="inner")
     metric = comparison.metrics[column.metric]
-    if workload in comparison.continuous or len(values.drop_duplicates()) < 2:
-        return math.nan
-    found = typical_of(metric, values["value"].to_numpy(), values["baseline"].to_numpy())
+    found = change_between(comparison, workload, (column.metric, column.part), leader, rival)
     return found.p if math.isnan(found.p) or (found.estimate < 0) == (metric.better == "lower") else 1.0
 
 
@@ -99,7 +91,10 @@ def _defined(differences: dict[str, float]) -> dict[str, float]:
 
 def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:
     """Rank policies over the workloads where all have a value; None below FEWEST_WORKLOADS or FEWEST_POLICIES. Policies
-    that did less work rank behind the others."""
+    that did less work rank behind the others. Variants of one resampled trace share its luck, and are not ranked."""
+    traces = [next(iter(comparison.runs[workload].values()))[0].trace["name"] for workload in comparison.resampled]
+    if len(set(traces)) < len(traces):
+        return None
     better = comparison.metrics[column.metric].better
     sign = 1 if better == "lower" else -1
     complete = []

@@ -103,8 +103,8 @@ def _resolving(chosen: Scale, value: float, most: int) -> Scale:
 
 
 def has_typical(row: Mapping[Any, Any]) -> bool:
-    """Return whether a row has a typical change to show: one with an interval, which ties have not made zero."""
-    return not math.isnan(row["typical_lo"]) and bool(row["typical"])
+    """Return whether a row has a typical change to show: one with an interval."""
+    return not math.isnan(row["typical_lo"])
 
 
 def shown_change(row: Mapping[Any, Any]) -> tuple[float, float, float, bool]:
@@ -118,7 +118,7 @@ def shown_change(row: Mapping[Any, Any]) -> tuple[float, float, float, bool]:
     return row["relative" if relative else "diff"], math.nan, math.nan, relative
 
 
-def change(row: Mapping[str, Any], shown: Scale | None = None) -> str:
+def change(row: Mapping[Any, Any], shown: Scale | None = None) -> str:
     """Format :func:`shown_change`: "−72.2% [−80.3, −61.0]". If it is absolute, it has the unit of ``shown``."""
     diff, low, high, relative = shown_change(row)
     chosen = Scale(1.0, 1, "%") if relative else shown or row_scale(row)

@@ -10,8 +10,9 @@ from statistics import fmean
 from ksched.common import nouns
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
+from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, separating_column
+from ksched.report.page.headlines import Column, is_all_resampled, separating_column
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
 from ksched.result_directory.layout import POLICIES_FILE, read_json
@@ -21,6 +22,15 @@ MOST_NAMED = 3
 _ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
 _DAY_US = 86_400_000_000
 _VARIED = {"window": "windows of the trace", "draw": "draws of the generator"}
+
+
+def workload_title(comparison: Comparison, workload: str) -> str:
+    """Name a workload for a reader. A bare number gets the name of its axis: "load 1.5"."""
+    if not re.fullmatch(r"[\d.]+%?", workload):
+        return workload
+    of_runs = (*comparison.compared, *comparison.variants, SEED_AXIS)
+    varied = [axis for axis, values in comparison.results.axes.items() if len(values) > 1 and axis not in of_runs]
+    return " ".join([*varied, workload])
 
 
 def describe_workloads(comparison: Comparison) -> list[str]:
@@ -33,7 +43,7 @@ def describe_workloads(comparison: Comparison) -> list[str]:
 def describe_workload(comparison: Comparison, workload: str) -> str:
     """State a workload's origin, size and load, averaged over the baseline's runs."""
     run = next(iter(comparison.runs[workload].values()))[0]
-    text = f"Workload {workload} ({_ORIGINS[is_synthetic(comparison.results, run)]})"
+    text = f"Workload {workload_title(comparison, workload)} ({_ORIGINS[is_synthetic(comparison.results, run)]})"
     profiles = comparison.profiles.get(workload)
     if not profiles:
         return f"{text}."
@@ -72,7 +82,7 @@ def scope(comparison: Comparison) -> str:
         elif comparison.resampled:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
-            opening = f"Values are those of {subject}; intervals describe {count} workloads resampled from its {units}."
+            opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
         sentences.append(opening)
     if fixed:
         aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ())))
@@ -107,6 +117,11 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     notes = []
     if len(comparison.frame) and comparison.frame["p_typical"].isna().all():
         notes.append(f"Below each value: the difference from {comparison.baseline}; pp: percentage points.")
+    elif len(comparison.frame) and is_all_resampled(comparison):
+        notes.append(
+            f"Below each value: the change from {comparison.baseline} [95% bootstrap CI, unadjusted]; pp: percentage "
+            f"points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction)."
+        )
     elif len(comparison.frame):
         notes.append(
             f"Below each value: the typical change from {comparison.baseline} [95% CI over "

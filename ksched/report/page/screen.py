@@ -17,11 +17,14 @@ from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page import dump_warnings, summary, validity
+from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import (
     Column,
     cell,
+    change_name,
     column_name,
     column_scale,
+    is_all_resampled,
     legends,
     main_columns,
     other_primary_columns,
@@ -29,6 +32,7 @@ from ksched.report.page.headlines import (
     separating_column,
 )
 from ksched.report.page.numbers import has_typical
+from ksched.report.page.overview import workload_title
 from ksched.report.page.sections.explanation import bounds_of, explanation, gap_closed
 from ksched.report.page.tables import metric_cell
 from ksched.report.page.terminal import STYLES
@@ -61,8 +65,8 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         warnings, notes = validity.warnings(comparison, with_notes=False, short=short), []
     warnings = not_printed(warnings)
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
-    header = ["", "value", "typical change [95% CI]" if is_typical else "change"]
-    header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 else [""]
+    header = ["", "value", f"{change_name(comparison)} [95% CI]" if is_typical else "change"]
+    header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 and not is_all_resampled(comparison) else [""]
 
     def screen(shown_blocks: int, shown_warnings: int, shown_notes: int) -> Group:
         lines = [Text(f"! {text}", style="yellow") for text in warnings[:shown_warnings]]
@@ -75,7 +79,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
 
     # `compare` has printed this warning before the runs.
     tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
-    few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name)
+    few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name, is_all_resampled(comparison))
     earlier = validity.NEEDS_DRAWS if comparison.continuous else few
     most_lines = MOST_LINES - math.ceil(len(f"warning: {earlier}") / width) * bool(earlier)
     console = Console(width=width, file=io.StringIO())
@@ -106,14 +110,16 @@ def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
     if len(comparison.workloads) > 1:
         name = column_name(comparison, lead)
         for one in comparison.workloads[:MOST_LINES]:
-            yield _Block(f"{one}: {name}", _rows(comparison, one, lead, policies))
+            yield _Block(f"{workload_title(comparison, one)}: {name}", _rows(comparison, one, lead, policies))
         return
     main = main_columns(comparison)
     tested = [
         one for one in (*main, *other_primary_columns(comparison)) if (one.metric, one.part) in comparison.primary
     ]
     tested.sort(key=lambda one: "worse" not in set(rows_of(comparison.frame, one)["verdict"]))
-    for column in dict.fromkeys([lead, *main[:1], *tested]):
+    # A policy under study may buy its mean with the tail, which is shown even if it is not tested.
+    tails = [one for one in main if one.metric.endswith("_p99") and focused_policies(comparison)]
+    for column in dict.fromkeys([lead, *main[:1], *tested, *tails]):
         if column == lead or set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}:
             yield _Block(column.title, _rows(comparison, comparison.workloads[0], column, policies))
 

@@ -12,12 +12,14 @@ from ksched import features
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.grid import joined
-from ksched.report.analysis.work import DIFFERENT_RULES
 from ksched.report.data.results import POLICY_AXIS
+from ksched.report.page.evidence import evidence, qualified, resolution, trade_off, whole_note
+from ksched.report.page.focus import focus_finding
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
     cell,
+    change_name,
     column_name,
     column_scale,
     headline_columns,
@@ -25,10 +27,10 @@ from ksched.report.page.headlines import (
     rows_of,
     separating_column,
 )
-from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_row, whole_sentence
+from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_sentence
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
 from ksched.report.page.overview import MOST_NAMED, scope
-from ksched.report.page.terms import Significance, caveat, clause, name_of, row_name, significance
+from ksched.report.page.terms import Significance, caveat, clause, is_resampled, name_of, row_name, significance
 from ksched.report.page.validity import cannot_separate, preemption_conflict
 
 Row = Mapping[str, Any]
@@ -56,31 +58,17 @@ def statements(comparison: Comparison, policy: str) -> list[Statement]:
     by_significance = {one: [row for row in rows if significance(row) is one] for one in Significance}
     order = {"better": 0, "worse": 1}
     shown = sorted(by_significance[Significance.SHOWN], key=lambda row: order.get(row["verdict"], 2))
-    found = [Statement(_qualified(comparison, r), r["verdict"] if r["verdict"] in order else "neutral") for r in shown]
+    found = [Statement(qualified(comparison, r), r["verdict"] if r["verdict"] in order else "neutral") for r in shown]
     by_caveat: dict[str, list[str]] = {}
     for one in (one for one in Significance if one not in (Significance.SHOWN, Significance.OPEN, Significance.EQUAL)):
         for row in by_significance[one]:
-            by_caveat.setdefault(caveat(row), []).append(_qualified(comparison, row))
+            by_caveat.setdefault(caveat(row), []).append(qualified(comparison, row))
     found += [Statement(f"{', '.join(wording)}; {note}", "undecided") for note, wording in by_caveat.items()]
     for note in dict.fromkeys(map(caveat, by_significance[Significance.OPEN])):
         names = [row_name(row) for row in by_significance[Significance.OPEN] if caveat(row) == note]
         found.append(Statement(f"{note}: {', '.join(names)}", "undecided"))
     same = [clause(row) for row in by_significance[Significance.EQUAL] if row["metric"] == "scheduled_pods"]
     return [*found, *(Statement(text, "equal") for text in same)]
-
-
-def _qualified(comparison: Comparison, row: Row) -> str:
-    """State a difference with what qualifies it: the whole replay, unequal rules or unequal work."""
-    text = clause(row) + _whole_note(comparison, row)
-    if row["comparable"]:
-        return text
-    if DIFFERENT_RULES in row["note"]:
-        return f"{text} ({DIFFERENT_RULES})"
-    return f"{text} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
-
-
-def _whole_note(comparison: Comparison, row: Row) -> str:
-    return f" (over all jobs: {change(whole_row(comparison, row))})" if is_contradicted(comparison, row) else ""
 
 
 def _across(comparison: Comparison, policy: str, column: Column) -> Statement | None:
@@ -116,15 +104,18 @@ def _untested(comparison: Comparison, row: Row) -> str:
 
 def finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
+    focus = "" if preemption_conflict(comparison) else focus_finding(comparison)
     for module in () if comparison.declared else features.modules("report"):
         if hasattr(module, "finding") and (own := module.finding(comparison)):
-            return str(own)
+            return f"{focus} {own}".strip()
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     limits = [scope(comparison)] if len(comparison.frame) else []
     best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []
     axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
-    answer = [_answer(comparison), *(_contradictions(comparison) if len(comparison.frame) else [])]
-    return " ".join([*axes, *empty, *less_work_sentences(comparison), *answer, *best, *limits])
+    contradictions = _contradictions(comparison) if len(comparison.frame) else []
+    work = [*empty, *less_work_sentences(comparison)]
+    answer = [focus, *work] if focus else [*work, _answer(comparison)]
+    return " ".join([*axes, *answer, *contradictions, *best, *limits])
 
 
 def less_work_sentences(comparison: Comparison) -> list[str]:
@@ -225,7 +216,9 @@ def _answer(comparison: Comparison) -> str:
         others = f" Significantly better than {comparison.baseline}: {listed(beats)}." if beats else ""
         return f"No winner in {name}: the jobs that are not measured offset the lead.{others}"
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
-        return _baseline_ahead(comparison, column, ahead) + _typical_gains(comparison, workload, column)
+        answer = _baseline_ahead(comparison, column, ahead) + _typical_gains(comparison, workload, column)
+        undecided = cell(comparison, ahead.open[0], workload, column) if ahead.open else None
+        return answer + resolution(comparison, undecided) if undecided else answer
     answer = _policy_ahead(comparison, workload, column, ahead)
     return f"Among the other policies: {answer}" if ahead.excluded else answer
 
@@ -233,7 +226,7 @@ def _answer(comparison: Comparison) -> str:
 def _with_caveat(comparison: Comparison, row: Row) -> str:
     """State a difference and why it is not significant."""
     note = caveat(row, comparison.test_count(row["policy"], row["workload"]))
-    return "; ".join(filter(None, [_qualified(comparison, row), note]))
+    return "; ".join(filter(None, [qualified(comparison, row), note]))
 
 
 def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> str:
@@ -254,7 +247,10 @@ def _typical_gains(comparison: Comparison, workload: str, column: Column) -> str
         f" {row['policy']} is better in {row['n_better']} of {row['n']} {comparison.replicate_name}s, but "
         f"{str(row['note']).partition(';')[0]}."
         for row in rows
-        if row and significance(row) is Significance.CONTRADICTED and row["n_better"] > row["n_worse"]
+        if row
+        and significance(row) is Significance.CONTRADICTED
+        and not is_resampled(row)
+        and row["n_better"] > row["n_worse"]
     )
 
 
@@ -286,24 +282,26 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     others = f" Significantly better than {baseline}: {listed(beats)}." if beats else ""
     if level is Significance.CONTRADICTED:
         why = str(row["note"]).partition(";")[0]
-        typical = f"The typical change of {best} is {change(row)}"
+        typical = f"The {change_name(comparison)} of {best} is {change(row)}"
         return f"No winner in {row_name(row)}. {typical}, but {why} ({means} under {baseline}).{others}"
     if level is Significance.OPEN:
         return (
             f"No winner in {row_name(row)}: {best} {'are' if tied else 'is'} ahead of {baseline} ({means}), but the "
-            f"difference is {caveat(row)}.{_evidence(comparison, row)}{others}"
+            f"difference is {caveat(row)}.{evidence(comparison, row)}{others}"
         )
     established = level in (Significance.SHOWN, Significance.ONE_RUN)
     verb = ("do best" if tied else "does best") if established else "are ahead" if tied else "is ahead"
     wording = f"{best} {verb}: {clause(row)} than {baseline} ({means})"
     if note := caveat(row, comparison.test_count(row["policy"], row["workload"])):
         wording += f"; {note}"
-    wording += f".{_evidence(comparison, row)}"
+    wording += f".{evidence(comparison, row)}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
     if jct is not None and jct is not row:
-        amount = f"{'typically ' * has_typical(jct)}{change(jct)}" if jct["diff"] else "equal"
-        wording += f" Mean JCT: {amount}{_whole_note(comparison, jct)}."
-    wording += f"{_trade_off(comparison, workload, ahead.best)}{others}"
+        amount = (
+            f"{'typically ' * (has_typical(jct) and not is_resampled(jct))}{change(jct)}" if jct["diff"] else "equal"
+        )
+        wording += f" Mean JCT: {amount}{whole_note(comparison, jct)}."
+    wording += f"{trade_off(comparison, workload, ahead.best)}{others}"
     # The lead over a policy that equals the baseline is the one that has been stated.
     same = [
         p for p in ahead.open if (one := cell(comparison, p, workload, column)) is None or one["verdict"] == "equal"
@@ -312,39 +310,10 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
     return wording + _unproven(ahead, "The lead", rivals)
 
 
-def _evidence(comparison: Comparison, row: Row) -> str:
-    """Count the replicates that a policy wins, and state its typical change."""
-    if row["n"] < 2 or significance(row) is Significance.ONE_RUN:
-        return ""
-    name = comparison.replicate_name
-    wins = f" It is better in {row['n_better']} of {row['n']} {name}s"
-    wins += f" and tied in {row['n_tied']}" if row["n_tied"] else ""
-    return f"{wins}; the typical change is {change(row)}." if has_typical(row) else f"{wins}."
-
-
 def _better(comparison: Comparison, workload: str, column: Column) -> list[str]:
     """Name the policies that are significantly better than the baseline."""
     rows = [cell(comparison, policy, workload, column) for policy in comparison.policies[1:]]
     return [str(row["policy"]) for row in rows if row is not None and row["verdict"] == "better"]
-
-
-def _trade_off(comparison: Comparison, workload: str, policy: str) -> str:
-    """Name the other tested metrics that get worse."""
-    rows = [cell(comparison, policy, workload, column) for column in headline_columns(comparison)]
-    primary = [row for row in rows if row is not None and row["family"] == "primary"]
-    clauses = [
-        clause(row) if significance(row) is Significance.SHOWN else f"possibly {clause(row)}"
-        for row in filter(_for_the_worse, primary)
-        if significance(row) not in (Significance.OPEN, Significance.CONTRADICTED)
-        and not is_contradicted(comparison, row)
-    ]
-    wholes = [whole_row(comparison, row) for row in primary if is_contradicted(comparison, row)]
-    clauses += [f"{clause(row)} over all jobs" for row in wholes if _for_the_worse(row)]
-    return f" Trade-off: {listed(clauses)}." if clauses else ""
-
-
-def _for_the_worse(row: Row) -> bool:
-    return bool(row["better"] != "none" and row["diff"] != 0 and (row["diff"] > 0) != (row["better"] == "higher"))
 
 
 def _finding_across(comparison: Comparison, column: Column) -> str:

@@ -16,10 +16,11 @@ from typing import Any
 from ksched import features
 from ksched.report import statistics
 from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT
-from ksched.report.analysis.estimates import OBJECTIONS, WINDOWS
+from ksched.report.analysis.estimates import NO_INTERVAL, OBJECTIONS
 from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import COUNTED, Scale, capitalised, p_text, row_scale
+from ksched.report.statistics import trace_bootstrap
 from ksched.report.statistics.signed_ranks import fewest_replicates
 
 FEW = 0.01
@@ -139,11 +140,11 @@ class Significance(Enum):
     SHOWN = "holds after the correction for the number of metrics tested"
     LIKELY = "the interval leaves zero out, but the corrected test does not, or the metric was not tested"
     OPEN = "the interval has zero in it"
-    CONTRADICTED = "the interval leaves zero out, but the means, all jobs or the trace itself object"
+    CONTRADICTED = "the interval leaves zero out, but there is an objection"
     ONE_SEED = "a single pair has no interval"
     FEW = "too few replicates for an interval"
     ONE_RUN = "all seeds give the same run"
-    ONE_REPLAY = "the windows of one replay have no interval"
+    ONE_REPLAY = "windows, and some draws of a trace, have no interval"
 
 
 def significance(row: Mapping[str, Any]) -> Significance:
@@ -152,7 +153,7 @@ def significance(row: Mapping[str, Any]) -> Significance:
         return Significance.EQUAL
     if row["verdict"] in ("better", "worse", "higher", "lower", INCOMPARABLE):
         return Significance.SHOWN
-    if str(row["note"]).startswith(WINDOWS):
+    if str(row["note"]).startswith(NO_INTERVAL):
         return Significance.ONE_REPLAY
     if str(row["note"]).startswith(OBJECTIONS):
         return Significance.CONTRADICTED
@@ -165,9 +166,16 @@ def significance(row: Mapping[str, Any]) -> Significance:
     return Significance.LIKELY if row["p_typical"] < SIGNIFICANT else Significance.OPEN
 
 
+def is_resampled(row: Mapping[str, Any]) -> bool:
+    """Return whether a row is of a recorded trace, whose draws only measure its standard error."""
+    return bool(row["method"] == trace_bootstrap.METHOD)
+
+
 def replicate_counts(row: Mapping[str, Any]) -> str:
-    """Format in how many replicates a policy is better, tied and worse: "7/0/1"; "" for a single one."""
-    return f"{row['n_better']}/{row['n_tied']}/{row['n_worse']}" if row["n"] > 1 else ""
+    """Format in how many replicates a policy is better, tied and worse: "7/0/1"; "" if that is no evidence."""
+    if row["n"] < 2 or is_resampled(row):
+        return ""
+    return f"{row['n_better']}/{row['n_tied']}/{row['n_worse']}"
 
 
 def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
@@ -180,7 +188,7 @@ def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
     if found is Significance.ONE_RUN:
         return "identical replicates, no CI"
     if found is Significance.ONE_REPLAY:
-        return f"no CI, because {WINDOWS}"
+        return f"no CI, because {str(row['note']).partition(';')[0]}"
     if found is Significance.FEW:
         return f"too few replicates for a CI ({row['n']} of {fewest_replicates()})"
     if found is Significance.CONTRADICTED:

@@ -9,14 +9,15 @@ from collections.abc import Iterable, Mapping, Sequence
 import pandas as pd
 
 from ksched.report.analysis.comparison import PRIMARY, Comparison
-from ksched.report.analysis.estimates import WINDOWS
+from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
 from ksched.report.analysis.primary import leading_metrics
 from ksched.report.analysis.work import KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import ordered
+from ksched.report.page.headlines import is_all_resampled, ordered
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.signed_ranks import fewest_replicates
+from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 
 NEEDS_DRAWS = "windows give no verdict; for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
@@ -200,12 +201,18 @@ def _replication(comparison: Comparison) -> list[str]:
     if rows["p_typical"].isna().all():  # nothing was tested yet, but every metric that differs would be
         tests = int(rows.groupby(["policy", "workload"]).size().min())
     has_verdict = rows["verdict"].isin(["better", "worse", "higher", "lower"]).any()
-    text = unreachable(int(rows["n"].max()), tests, comparison.replicate_name)
+    text = unreachable(int(rows["n"].max()), tests, comparison.replicate_name, is_all_resampled(comparison))
     return [f"{capitalised(text)}."] if text and not has_verdict else []
 
 
-def unreachable(replicates: int, tests: int, name: str) -> str:
+def unreachable(replicates: int, tests: int, name: str, is_resampled: bool = False) -> str:
     """Say why so many replicates cannot give a verdict on so many metrics; "" if they can."""
+    if is_resampled:
+        return (
+            ""
+            if replicates >= FEWEST_DRAWS
+            else f"{replicates} draws cannot give a verdict; use at least {FEWEST_DRAWS}"
+        )
     if replicates >= (needed := fewest_replicates(max(tests, 1))):
         return ""
     metrics = f" on {tests} primary metrics" if tests > 1 else ""
@@ -219,10 +226,13 @@ def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
 
 
 def _windows(comparison: Comparison) -> list[str]:
-    """Warn about windows that were replayed separately, or that give no verdict."""
+    """Warn about windows that were replayed separately, and about replicates that give no verdict."""
     found = method_warnings(comparison.results)
     if comparison.frame["note"].astype(str).str.startswith(WINDOWS).any():
         found.append(f"{capitalised(NEEDS_DRAWS)}.")
+    for reason in (FEW_BLOCKS, FEW_USERS):
+        if comparison.frame["note"].astype(str).str.startswith(reason).any():
+            found.append(f"There is no verdict, because {reason}.")
     return found
 
 
@@ -231,6 +241,11 @@ def describe_seed_variation(comparison: Comparison) -> str:
     labels = dict.fromkeys(str(run.replicate["label"]) for run in comparison.results.finished if run.replicate)
     if not labels:
         return "Intervals cover variation between seeds, not between workloads."
+    if is_all_resampled(comparison):
+        return (
+            "Intervals cover the luck of one recording: the spread of its draws is the standard error, which more "
+            "draws do not lower. They do not cover periods with other users or another load."
+        )
     return (
         f"Intervals cover variation between {comparison.replicate_name}s ({'; '.join(labels)}). Time averages cover "
         "each measurement interval, and job metrics the jobs submitted in it."

@@ -52,32 +52,47 @@ def typical_change(
 ) -> TypicalChange:
     """Estimate the typical change from paired log ratios, or from differences. Pairs with a NaN are dropped.
 
-    A tie counts against whichever side leads, which keeps the test and the interval valid.
+    Ties are dropped, as Wilcoxon did, so the change is that of the replicates in which the policies differ.
 
     Args:
         values: The policy's value in each replicate.
         baseline: The baseline's.
         relative: Whether to use ratios. Differences are used anyway unless all values are positive.
-        offset: What is added to each value before a ratio is taken.
+        offset: What is added to both values of a pair that has a zero, up to 1% of the other value.
         confidence: The confidence level.
     """
     x, y = pairs(values, baseline)
-    changes, n = differences(x, y), len(x)
+    changes = differences(x, y)
+    differs = changes != 0
+    n = int(differs.sum())
+    tied = len(x) - n
     if not n:
-        return TypicalChange()
-    relative = relative and bool(min(x.min(), y.min()) + offset > 0)
-    if relative:
-        changes = np.where(changes == 0, 0.0, np.log((x + offset) / (y + offset)))
-    changes, total = np.sort(changes), n * (n + 1) // 2
-    lower, higher = int((changes < 0).sum()), int((changes > 0).sum())
-    tied, outside = n - lower - higher, _outside(n, confidence)
+        return TypicalChange(tied=tied)
+    log_ratios = _log_ratios(x[differs], y[differs], offset) if relative else None
+    relative = log_ratios is not None
+    changes = np.sort(changes[differs] if log_ratios is None else log_ratios)
+    total = n * (n + 1) // 2
+    outside = _outside(n, confidence)
     first, second, low, high = _walsh(changes, [(total - 1) // 2, total // 2, outside, total - 1 - outside])
     against = min(_at_most(changes, 0.0), _at_most(-changes[::-1], 0.0))
-    p, smallest_p = (min(1.0, 2 * _null_cdf(n, count)) for count in (against, tied * (tied + 1) // 2))
+    p = min(1.0, 2 * _null_cdf(n, against))
     if outside < 0:
-        low = high = p = math.nan
+        low = high = math.nan
+    if len(x) < fewest_replicates(alpha=1 - confidence):
+        p = math.nan
     estimate, low, high = (100 * math.expm1(one) if relative else one for one in ((first + second) / 2, low, high))
-    return TypicalChange(estimate, low, high, relative, p, smallest_p, lower, tied, higher)
+    lower = int((changes < 0).sum())
+    return TypicalChange(estimate, low, high, relative, p, 2 * _null_cdf(n, 0), lower, tied, n - lower)
+
+
+def _log_ratios(x: Floats, y: Floats, offset: float) -> Floats | None:
+    """Return the log ratios of unequal pairs, or None if one is undefined."""
+    smaller = np.minimum(x, y)
+    # The limit keeps a drop to zero a large change, however small the values are.
+    offsets = np.where(smaller == 0, np.minimum(offset, np.maximum(x, y) / 100), 0.0)
+    if (smaller + offsets).min() <= 0:
+        return None
+    return np.asarray(np.log((x + offsets) / (y + offsets)))
 
 
 def fewest_replicates(tests: int = 1, alpha: float = 1 - CONFIDENCE) -> int:

@@ -89,9 +89,16 @@ class TraceEdits(Options):
     draw: int | None = Field(
         None,
         ge=1,
-        description="replace the jobs by this draw from them, as `replicates: {draws: N}` does (only in files)",
+        description="replace the jobs by this draw from them (only in files)",
     )
     resample: Unit = Field("days", description="what a draw resamples: blocks of time, or users")
+    blocks: int | None = Field(
+        None,
+        ge=2,
+        le=1000,
+        description="how many equal blocks of time a draw has; 7 gives the workloads of `replicates: {draws: N}`; "
+        "default: blocks of a quarter of the trace",
+    )
 
     def located(self, folder: Path) -> TraceEdits:
         """Return a copy with the paths of files and traces in ``folder`` made absolute."""
@@ -159,7 +166,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     for number, job_mark in enumerate(edits.mark_jobs):
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
     if edits.draw is not None:
-        apply(f"draw {edits.draw} of its {edits.resample}", resampled, edits.resample, edits.draw)
+        apply(f"draw {edits.draw} of its {edits.resample}", resampled, edits.resample, edits.draw, edits.blocks)
     if not applied:
         return trace
     # The recording of a cluster goes on after its last pod event.

@@ -1,7 +1,8 @@
 """Draw another workload from a recorded trace: its days in circular blocks, or its users.
 
 References: Politis and Romano, "A circular block-resampling procedure for stationary data" (1992). Zakay and Feitelson,
-"Workload resampling for performance evaluation of parallel job schedulers" (2014).
+"Workload resampling for performance evaluation of parallel job schedulers" (2014). Dudek, Leskow, Paparoditis and
+Politis, "A generalized block bootstrap for seasonal time series" (2014).
 """
 
 from __future__ import annotations
@@ -22,18 +23,20 @@ from ksched.traces.trace import Array, column, valid, with_column, workload_rows
 
 Unit = Literal["days", "users"]
 _DAY = 86_400_000_000
-_BLOCKS = 4
-"""Blocks are a quarter of the trace long, so that a draw keeps its backlogs."""
+BLOCKS = 7
+"""The blocks of a replicate's draw: few, so that it keeps its backlogs, but enough for a standard error."""
+_QUARTERS = 4
 _STEPS = 48
-"""A trace of up to three days is cut into so many steps instead of days."""
+"""A trace with fewer days than blocks is cut into so many steps instead of days."""
 _Part = tuple[Array, Array]
 """The workloads of one block or user, and the time by which each is shifted."""
 
 
-def resampled(tables: Tables, by: Unit, draw: int) -> Change:
+def resampled(tables: Tables, by: Unit, draw: int, blocks: int | None = None) -> Change:
     """Draw a workload of the same length. Jobs with a common parent or a dependency move together.
 
     What is not an arrival stays as it is: permanent services, DaemonSets, jobs that run at the start, and the nodes.
+    Without a number of equal ``blocks``, each is a quarter of the trace, rounded down to whole days.
     """
     workloads = tables["workloads"]
     group, stays, offsets = _arrivals(tables)
@@ -42,16 +45,19 @@ def resampled(tables: Tables, by: Unit, draw: int) -> Change:
     users = _users(workloads, group)[rows] if by == "users" else None
     parts: list[_Part] = []
     while not sum(len(part) for part, _ in parts):
-        drawn = _blocks(offsets, random) if users is None else _of_users(offsets, users, random)
+        drawn = _blocks(offsets, blocks, random) if users is None else _of_users(offsets, users, random)
         parts = [(rows[chosen], shift) for chosen, shift in drawn]
     result = _assembled(tables, [(np.flatnonzero(stays), np.zeros(stays.sum(), dtype=np.int64)), *parts])
     return Change(result, f"{result['workloads'].num_rows:,} jobs from {workloads.num_rows:,}")
 
 
-def block_length(tables: Tables) -> int:
-    """Return the length (us) of the blocks that a draw by days consists of."""
-    step, count = _steps(_arrivals(tables)[2], (_DAY, _BLOCKS))
-    return count // _BLOCKS * step
+def describe_parts(tables: Tables, by: Unit) -> dict[str, int]:
+    """Return the number of ``parts`` that a replicate's draw consists of, and for blocks their length ``block_us``."""
+    group, stays, offsets = _arrivals(tables)
+    if by == "users":
+        return {"parts": len(np.unique(_users(tables["workloads"], group)[~stays]))}
+    step, count = _steps(offsets, (_DAY, BLOCKS))
+    return {"parts": BLOCKS, "block_us": count * step // BLOCKS}
 
 
 def _arrivals(tables: Tables) -> tuple[Array, Array, Array]:
@@ -62,7 +68,7 @@ def _arrivals(tables: Tables) -> tuple[Array, Array, Array]:
     np.minimum.at(arrival, group, column(workloads, "t_submit"))
     stays = np.isin(group, group[_permanent(tables)])
     times = arrival[group[~stays]]
-    if len(np.unique(times)) < _BLOCKS:
+    if len(np.unique(times)) < _QUARTERS:
         raise InputError("the jobs arrive at too few distinct times to be resampled", hint="use seeds instead of draws")
     return group, stays, times - times.min()
 
@@ -95,18 +101,21 @@ def _steps(offsets: Array, *units: tuple[int, int]) -> tuple[int, int]:
     return math.ceil(span * (1 + 1 / len(offsets)) / _STEPS), _STEPS
 
 
-def _blocks(offsets: Array, random: np.random.Generator) -> Iterator[_Part]:
-    step, count = _steps(offsets, (_DAY, _BLOCKS))
-    length = count // _BLOCKS
-    for position in range(0, count, length):
-        within = (offsets - int(random.random() * count) * step) % (count * step)
-        chosen = np.flatnonzero(within < min(length, count - position) * step)
-        yield chosen, (within + position * step - offsets)[chosen]
+def _blocks(offsets: Array, blocks: int | None, random: np.random.Generator) -> Iterator[_Part]:
+    """Fill each block from a random place in the trace. Jobs move by whole steps, which keeps their time of day."""
+    step, count = _steps(offsets, (_DAY, blocks or _QUARTERS))
+    span = count * step
+    length = count // _QUARTERS * step if blocks is None else math.ceil(span / blocks)
+    for position in range(0, span, length):
+        origin = int(random.random() * count) * step + position % step
+        within = (offsets - origin) % span
+        chosen = np.flatnonzero(within < min(length, span - position))
+        yield chosen, (within + position - offsets)[chosen]
 
 
 def _of_users(offsets: Array, users: Array, random: np.random.Generator) -> Iterator[_Part]:
     """Draw users with replacement, and rotate each by whole weeks, or in a shorter trace by days."""
-    step, count = _steps(offsets, (7 * _DAY, 3), (_DAY, _BLOCKS))
+    step, count = _steps(offsets, (7 * _DAY, 3), (_DAY, _QUARTERS))
     order = np.argsort(users, kind="stable")
     by_user = np.split(order, np.flatnonzero(np.diff(users[order])) + 1)
     for user, turn in random.random((len(by_user), 2)):

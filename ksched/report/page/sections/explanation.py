@@ -13,6 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.recorded import model_match
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
+from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import Column, column_name, column_scale, separating_column
 from ksched.report.page.leaders import leaders
 from ksched.report.page.numbers import NOTHING, capitalised, scale
@@ -31,9 +32,10 @@ _MOST_OFFSET = 0.1
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
     column = separating_column(comparison)
+    policies = focused_policies(comparison) or comparison.policies[1:]
     is_about_jct = "completion" in column.metric
     for metric in sorted(SPLIT, key=lambda name: ("completion" in name) != is_about_jct):
-        rows = [row for policy in comparison.policies[1:] if (row := comparison.row(policy, workload, metric))]
+        rows = [row for policy in policies if (row := comparison.row(policy, workload, metric))]
         if rows := [row for row in rows if row["diff"]]:
             ahead = leaders(comparison, workload, column)
             first = min(rows, key=lambda row: (not ahead or row["policy"] != ahead.best, row["diff"]))
