@@ -115,8 +115,6 @@ def capacity(
 def _policy(text: str) -> dict[str, Any]:
     """Convert ``A+B`` to a policy. As in ``ksched compare TRACE``, GpuShare places GPU pods device by device."""
     from ksched.experiments.inline import Inputs
+    from ksched.experiments.policy_names import with_gpu_share
 
-    fragment = Inputs().policy(text)
-    if "profile" in fragment or "GpuShare" in (*fragment.get("plugins", ()), *fragment.get("filter", ())):
-        return fragment
-    return fragment | {"plugins": [*fragment.get("plugins", ()), "GpuShare"]}
+    return with_gpu_share(Inputs().policy(text))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -15,9 +16,10 @@ import typer
 from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
-from ksched.errors import short_path
+from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
+    from ksched.experiments.of_trace import TraceStudy
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
     from ksched.report.analysis.precision import PrecisionTarget
@@ -63,7 +65,23 @@ Figures = Annotated[
 ]
 Draws = Annotated[
     int | None,
-    typer.Option(min=1, help="For a trace: how many workloads to draw from it.", show_default="12, if it is small"),
+    typer.Option(
+        min=0,
+        help="For a trace: how many workloads to draw from it. 0 replays it once, without a verdict.",
+        show_default="12",
+    ),
+]
+Policies = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME",
+        help="For a trace: a policy to study, such as mine.py, mine.py:Class or backfill+best-fit. It is compared "
+        "with the default and the strongest shipped policy of its kind. May be repeated.",
+    ),
+]
+Loads = Annotated[
+    list[str] | None,
+    typer.Option(metavar="FACTOR", help="For a trace: multiply its arrival rate. Several, as in 0.8,1,1.2, are swept."),
 ]
 Until = Annotated[
     str | None,
@@ -113,14 +131,20 @@ def compare(
     figures: Figures = None,
     draws: Draws = None,
     verbose: Verbose = False,
+    policy: Policies = None,
+    load: Loads = None,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
     from ksched.evaluation.run import checked_metrics, why_no_verdict
     from ksched.experiments.executors import default_jobs
+    from ksched.experiments.file import FILE, is_experiment_file
+    from ksched.experiments.of_trace import TraceStudy
     from ksched.report.analysis.precision import parse_target
 
-    plan = _plan(experiment, only, data, yes, replicate=draws or True)
+    study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws)
+    plan_study = partial(_plan, experiment, only, data, yes)
+    plan = plan_study(study)
     known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
     if not only and (obstacle := why_no_verdict(plan)):
@@ -129,24 +153,42 @@ def compare(
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
-    sweep = _run(plan, output, target, find_divergences=False, **options)
+    is_trace = not is_experiment_file(experiment)
+    pilot = partial(_run_pilot, study, plan_study) if is_trace and not only else None
+    sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
         jobs = jobs or min(default_jobs(), len(plan.selected))
         report_if_changed(sweep.directory, figures=figures, jobs=jobs, verbose=verbose)
+    if policy or load:
+        out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
 
 
-def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, *, replicate: bool | int = False) -> Plan:
+def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
+    loads = set()
+    for text in (part for given in texts for part in given.split(",")):
+        try:
+            load = float(text)
+        except ValueError:
+            load = math.nan
+        if not 0 < load < math.inf:
+            hint = "write a multiple of the trace's arrival rate, such as 1.5, or several: 0.8,1,1.2"
+            raise InputError(f"{text!r} is not a positive number", where="--load", hint=hint)
+        loads.add(load)
+    return tuple(sorted(loads))
+
+
+def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, study: TraceStudy | None = None) -> Plan:
     from ksched.experiments import load_experiment, make_plan
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS
     from ksched.experiments.worker_process import start_small
 
     start_small()
-    experiment = load_experiment(path, replicate=replicate, data=data)
+    experiment = load_experiment(path, study=study, data=data)
     cells = count_cells(experiment)
     if cells > MANY_CELLS and not yes and sys.stdin.isatty():
         yes = typer.confirm(f"The axes multiply to {cells:,} runs. Continue?", abort=True)
@@ -166,9 +208,15 @@ def exiting_on_interrupt() -> Iterator[None]:
         raise typer.Exit(130) from None
 
 
-def _run(plan: Plan, output: Path | None, target: PrecisionTarget | None = None, **options: Any) -> Sweep:
+def _run(
+    plan: Plan,
+    output: Path | None,
+    target: PrecisionTarget | None = None,
+    pilot: Callable[[Plan, Callable[..., Sweep]], tuple[Plan, list[str]]] | None = None,
+    **options: Any,
+) -> Sweep:
     """Check the user's plugins, run a plan with the ``options`` of run_plan, and print how many runs were made."""
-    from ksched.experiments.sweep import default_output, run_plan
+    from ksched.experiments.sweep import default_output, run_plan, with_earlier_runs
     from ksched.result_directory.layout import ResultDirectory
 
     # Violations may be deliberate, so only a plugin that hangs stops the experiment.
@@ -177,7 +225,11 @@ def _run(plan: Plan, output: Path | None, target: PrecisionTarget | None = None,
     run_one: Callable[[Plan], Sweep] = partial(run_plan, output=output, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
+        piloted: list[str] = []
+        if pilot is not None:
+            plan, piloted = pilot(plan, run_one)
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)
+    sweep = with_earlier_runs(sweep, piloted)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
         from ksched.report.export.load_curves import write_exports
@@ -188,6 +240,25 @@ def _run(plan: Plan, output: Path | None, target: PrecisionTarget | None = None,
         f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}"
     )
     return sweep
+
+
+def _run_pilot(
+    study: TraceStudy, plan_study: Callable[[TraceStudy], Plan], plan: Plan, run_one: Callable[..., Sweep]
+) -> tuple[Plan, list[str]]:
+    """Replay the trace once before its draws. Return the plan to go on with, and the IDs of the runs made."""
+    from ksched.evaluation.pilot import pilot_plan, read_pilot
+
+    first = pilot_plan(plan)
+    if first is None:
+        return plan, []
+    sweep = run_one(first, with_notes=False)
+    sweep.raise_failures()
+    finding = read_pilot(sweep, study)
+    if finding.warning:
+        console.print(f"warning: {finding.warning}", highlight=False, markup=False, soft_wrap=True)
+    if finding.study != study:
+        plan = plan_study(finding.study)
+    return plan, list(sweep.result.done)
 
 
 def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:

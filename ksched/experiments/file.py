@@ -38,7 +38,7 @@ from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError, nearest
-from ksched.experiments.of_trace import experiment_of_trace
+from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
@@ -98,6 +98,7 @@ class Experiment:
     document: Document = field(repr=False)
     tune: TuneKeys | None = None
     figures: bool = True
+    focus: tuple[str, ...] = ()
 
     @property
     def axis_values(self) -> dict[str, list[str]]:
@@ -130,6 +131,7 @@ class ExperimentKeys(Options):
     baseline: dict[str, str] = Field(
         {}, description="axis and value the others are compared with; default: the first policy"
     )
+    focus: list[str] = Field([], description="up to three policies under study, with which the report's finding begins")
     axes: dict[str, Any] = Field({}, description="axis -> its values: a list, `{range: [first, last]}` or fragments")
     metrics: list[str] = Field([], description="custom metrics: `file.py:function` or `module:function`")
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
@@ -156,29 +158,45 @@ class ExperimentKeys(Options):
 FILE = "experiment.yaml"
 
 
-def load_experiment(path: Path | str, *, replicate: bool | int = False, data: Path | None = None) -> Experiment:
+def load_experiment(path: Path | str, *, study: TraceStudy | None = None, data: Path | None = None) -> Experiment:
     """Read an experiment file, or take a trace for one that compares shipped policies on it.
 
-    With ``replicate``, the latter uses windows or draws if the trace, found under ``data``, allows it. A number
-    asks for so many draws.
+    ``study`` says what to compare on a trace, which is found under ``data``.
     Raises InputError that names file, line and dotted path of what is wrong.
     """
     path = Path(path)
     file = path / FILE if path.is_dir() else path
-    if file.exists() and not is_cluster_dump(path):
-        if not isinstance(replicate, bool):
-            hint = f"write 'replicates: {{draws: {replicate}}}' under 'trace'"
-            raise InputError("--draws applies to a trace, not to an experiment file", where=str(file), hint=hint)
+    if is_experiment_file(path):
+        if study is not None:
+            _refuse_trace_options(study, file)
         if file.suffix not in (".yaml", ".yml"):
             refuse_known_file(file, "experiment")
         document = read_document(file, "experiment file")
-    elif of_trace := experiment_of_trace(path, replicate=replicate, data=data):
+    elif of_trace := experiment_of_trace(path, study, data):
         text, folder = of_trace
         file = folder / FILE
         (document,) = load_documents(text, str(file))
     else:
         raise InputError("there is no such experiment file", where=str(file), hint=_other_experiments(file))
     return read_experiment(document, file)
+
+
+def is_experiment_file(path: Path) -> bool:
+    """Return whether a path names an experiment file or its folder, and not a trace."""
+    file = path / FILE if path.is_dir() else path
+    return file.exists() and not is_cluster_dump(path)
+
+
+def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
+    hints = {}
+    if study.draws is not None:
+        hints["--draws"] = f"write 'replicates: {{draws: {study.draws}}}' under 'trace'"
+    if study.policies:
+        hints["--policy"] = "add it under 'axes: policy', or select one of those with --only policy=NAME"
+    if study.loads:
+        hints["--load"] = f"write 'edit: {{load: {study.loads[0]:g}}}' under 'trace'"
+    for option, hint in hints.items():
+        raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:
@@ -207,12 +225,13 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         question=" ".join(top.question.split()),
         baseline=_baseline(document, top.baseline, axes),
         axes=axes,
-        probes=_known(document, "probes", top.probes, PROBES),
-        exports=_known(document, "exports", top.exports, EXPORTS),
+        probes=_known(document, "probes", "probe", top.probes, PROBES),
+        exports=_known(document, "exports", "export", top.exports, EXPORTS),
         path=file,
         document=document,
         tune=top.tune,
         figures=top.figures,
+        focus=_known(document, "focus", "policy", top.focus, axes["policy"].names),
     )
 
 
@@ -279,11 +298,11 @@ def _other_experiments(path: Path) -> str:
     return f"did you mean {guess}?" if guess else f"this folder has {', '.join(others[:5])}"
 
 
-def _known(document: Document, key: str, names: list[str], known: Iterable[str]) -> tuple[str, ...]:
+def _known(document: Document, key: str, noun: str, names: list[str], known: Iterable[str]) -> tuple[str, ...]:
     for i, name in enumerate(names):
         if name not in known:
             raise InputError(
-                f"there is no {key.removesuffix('s')} {name!r}",
+                f"there is no {noun} {name!r}",
                 where=document.where((key, i)),
                 hint=did_you_mean(name, known) or f"known: {', '.join(known)}",
             )

@@ -49,7 +49,9 @@ def given_policy(given: str | Path | None, name: str | None = None) -> GivenPoli
     text = os.fspath(given or DEFAULT)
     path = Path(text)
     is_name = name is None and text in (DEFAULT, *SCORING_STRATEGIES, *registered())
-    is_name |= name is None and plugins_of(text) != [text] and not os.path.isfile(path / FILE)
+    is_name |= (
+        name is None and not text.endswith(".py") and plugins_of(text) != [text] and not os.path.isfile(path / FILE)
+    )
     if given and os.path.isdir(path) and not is_name:
         if not (path / FILE).is_file():
             hint = "name a policy, a file or a result directory"

@@ -1,126 +1,286 @@
-"""A trace given where an experiment is expected: shipped policies are compared on it."""
+"""A trace given where an experiment is expected: write the experiment that compares policies on it."""
 
 from __future__ import annotations
 
 import json
+import math
 import re
+from collections.abc import Container, Iterator
+from dataclasses import dataclass
+from itertools import chain, count
 from pathlib import Path
+from typing import Any, NamedTuple
 
 import yaml
 
-from ksched.experiments.policy_names import QUEUE_POLICIES
+from ksched.errors import InputError
+from ksched.experiments.policy_names import (
+    DEFAULT,
+    QUEUE_POLICIES,
+    fragment_of_names,
+    implied_estimates,
+    is_profile_file,
+    plugins_of,
+    split_names,
+    with_gpu_share,
+)
+from ksched.framework.configure import registry
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes
-from ksched.traces.replicates import suggest_replicates
+from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
 from ksched.traces.trace import MANIFEST, Trace, valid
 
-_EXPERIMENT = """\
-# Shipped policies on one trace. To change them or add your own, copy this file and edit it.
-name: {name}
-question: How long do the pods of this trace wait, and how evenly are nodes used, under different policies?
-baseline: {{policy: default}}
-{primary}
-axes:
-  policy:
-    # kube-scheduler's default profile. GpuShare places GPU pods device by device.
-    default:
-      plugins: [GpuShare]
-    # Most free memory first.
-    free-memory:
-      score: {{FreeMemory: 1}}
-      plugins: [GpuShare]
-    # Least left over after the pod is placed.
-    best-fit:
-      score: {{BestFit: 1}}
-      plugins: [GpuShare]
-{more}{seeds}
-trace: {trace}
-"""
-_OF_CLUSTER = """\
-# Packing policies on a Kubernetes cluster. To change them or add your own, copy this file and edit it.
-name: {name}
-question: {question}
-baseline: {{policy: default}}
-{kubernetes}
-axes:
-  policy:
-    default: {{}}
-    # The default profile, but NodeResourcesFit prefers the fuller node.
-    MostAllocated: MostAllocated
-    # Least left over after the pod is placed, with no other score.
-    best-fit:
-      score: {{BestFit: 1}}
-{seeds}
-trace: {trace}
-"""
 _DRAWS = 12
-_QUESTIONS = {
-    "snapshot": "How many nodes does tighter packing free, and how much does it concentrate services?",
-    "timestamp": "How long do pods wait, and how are nodes used, under tighter packing?",
-}
-_TIE_BREAK_SEEDS = """\
-  # The seed breaks ties between equally good nodes.
-  seed: [1, 2, 3]
-"""
+_SEEDS = 9
+"""Enough for a verdict on all default primary metrics."""
+_FEW_SEEDS = 3
+"""Where no verdict is sought."""
+_ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
+_PLACING_POINTS = {"place", "filter", "score", "placementGenerate", "placementScore"}
+
+
+@dataclass(frozen=True)
+class TraceStudy:
+    """What to compare on a trace.
+
+    Attributes:
+        policies: The policies under study, as for ``--policy``. Without any, shipped ones are compared.
+        loads: Multiples of the trace's arrival rate.
+        draws: The number of draws. None leaves the choice to ksched, and 0 asks for one replay.
+        has_waits: False if no job waits on the trace itself, so that its draws are not worth running.
+        preempts: Whether a policy under study suspends running jobs, so that its rival should too.
+    """
+
+    policies: tuple[str, ...] = ()
+    loads: tuple[float, ...] = ()
+    draws: int | None = None
+    has_waits: bool = True
+    preempts: bool = False
+
+
+class _Policy(NamedTuple):
+    description: str
+    fragment: dict[str, Any]
 
 
 def experiment_of_trace(
-    path: Path, *, replicate: bool | int = False, data: Path | None = None
+    path: Path, study: TraceStudy | None = None, data: Path | None = None
 ) -> tuple[str, Path] | None:
     """Return the text of an experiment on a trace, and the folder of its paths; None if ``path`` names no trace.
 
-    A trace is a folder, a cluster dump, or a name that :func:`ksched.traces.load_trace` knows. With ``replicate``,
-    seeds select windows or draws where the trace allows it, and batch jobs get queue policies too. A number asks for
-    so many draws.
+    A trace is a folder, a cluster dump, or a name that :func:`ksched.traces.load_trace` knows. With a ``study``, the
+    experiment has enough replicates for a verdict, and batch jobs get queue policies too. Its paths are absolute, so
+    that a copy works from any folder.
     """
     name = str(path)
-    fragment: dict[str, object]
+    fragment: dict[str, Any] = {"path": str(path.resolve())}
     if (path / MANIFEST).is_file():
-        name, fragment, folder = path.resolve().name, {"path": "."}, path
+        name = path.resolve().name
+        folder = path
     elif is_cluster_dump(path):
-        name, fragment, folder = path.name.split(".")[0], {"path": path.name}, path.parent
+        name = path.name.split(".")[0]
+        folder = path.parent
     elif name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
-        fragment, folder = {"name": name}, Path()
+        fragment = {"name": name}
+        folder = Path()
     else:
         return None
-    seeds, trace = _TIE_BREAK_SEEDS, load_trace(path, data=data)
-    if not isinstance(replicate, bool):
-        fragment["replicates"], seeds = {"draws": replicate}, ""
-    elif replicate and (options := suggest_replicates(trace, _DRAWS, resample=True)):
-        fragment["replicates"], seeds = options, ""
-    more = primary = ""
-    if replicate and not is_cluster(trace) and _has_batch_jobs(trace):
-        estimates = "requested" if valid(trace.workloads, "requested_runtime_us").all() else "run-time"
-        fragment["replay"], more = {"estimates": estimates}, _queue_policies(estimates)
-        primary = "primary: [job_wait_mean, job_wait_p99]\n"
-    clean = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
-    parts = {"name": json.dumps(clean), "seeds": seeds, "trace": json.dumps(fragment)}
-    if not is_cluster(trace):
-        return _EXPERIMENT.format(**parts, more=more, primary=primary), folder
-    if trace.manifest.replay_mode == "snapshot":
-        require_nodes(trace)
-    version = version_of_nodes(cluster_nodes(trace))
-    kubernetes = f'kubernetes: "{version}"\n' if version else ""
-    question = _QUESTIONS.get(trace.manifest.replay_mode, _QUESTIONS["timestamp"])
-    return _OF_CLUSTER.format(**parts, kubernetes=kubernetes, question=question), folder
+    name = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._") or "trace"
+    writer = _ExperimentWriter(load_trace(path, data=data), study)
+    return "".join(f"{line}\n" for line in writer.lines(name, fragment)), folder
 
 
-def _queue_policies(estimates: str) -> str:
-    """Write the queue policies that go with these estimates as values of the axis ``policy``."""
-    lines = []
-    for name, policy in QUEUE_POLICIES.items():
-        if policy.estimates in (None, estimates):
-            lines += [f"# {policy.description}", f"{name}:", f"  plugins: [{', '.join(policy.plugins)}, GpuShare]"]
-            if policy.args:
-                lines.append(f"  args: {yaml.safe_dump(policy.args, default_flow_style=True).strip()}")
-    return "".join(f"    {line}\n" for line in lines)
+class _ExperimentWriter:
+    def __init__(self, trace: Trace, study: TraceStudy | None) -> None:
+        self._trace = trace
+        self._seeks_verdict = study is not None
+        self._study = study = study or TraceStudy()
+        self._mode = trace.manifest.replay_mode
+        if self._mode == "snapshot" and is_cluster(trace):
+            require_nodes(trace)
+        if study.loads:
+            if self._mode == "snapshot" or trace.manifest.time_quality == "none":
+                raise InputError("this trace has no arrival times to scale", where="--load", hint="leave it out")
+            self._mode = "timestamp"
+        self._is_timed = self._mode == "timestamp"
+        is_recorded = trace.manifest.generator is None and not is_cluster(trace)
+        is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
+        self._has_queue_policies = self._seeks_verdict and is_batch
+        has_requests = valid(trace.workloads, "requested_runtime_us").all()
+        self._estimates = implied_estimates(study.policies, "--policy") or ("requested" if has_requests else "run-time")
+
+    def lines(self, name: str, source: dict[str, Any]) -> Iterator[str]:
+        """Yield the lines of the experiment file. ``source`` names the trace."""
+        study = self._study
+        rivals = self._rivals() if study.policies else self._shipped_policies()
+        studied = self._studied_policies()
+        yield "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
+        yield f"name: {json.dumps(name)}"
+        yield f"question: {json.dumps(self._question(list(studied)), ensure_ascii=False)}"
+        yield "baseline: {policy: default}"
+        if studied:
+            yield f"focus: {_flow(list(studied))}"
+        if study.policies and self._is_timed:
+            yield "# Every further primary metric makes a verdict harder to reach."
+            yield "primary: [job_wait_mean]"
+        elif self._has_queue_policies:
+            yield "primary: [job_wait_mean, job_wait_p99]"
+        if is_cluster(self._trace) and (version := version_of_nodes(cluster_nodes(self._trace))):
+            yield f'kubernetes: "{version}"'
+        yield from ("", "axes:", "  policy:")
+        policies = {DEFAULT: _Policy("kube-scheduler's default profile.", {})} | studied
+        for label, rival in rivals.items():
+            if all(rival.fragment != policy.fragment for policy in studied.values()):
+                policies[_unused(label, policies)] = rival
+        yield from self._policy_lines(policies)
+        if len(study.loads) > 1:
+            yield "  # Multiples of the trace's arrival rate."
+            yield f"  load: {_flow([_plain_number(load) for load in study.loads])}"
+        replicates = self._replicates()
+        yield from self._seed_lines(replicates)
+        yield from ("", "trace:")
+        options = {"edit": self._edit(), "replicates": replicates, "replay": self._replay()}
+        yield from (f"  {key}: {json.dumps(value, ensure_ascii=False)}" for key, value in source.items())
+        yield from (f"  {key}: {_flow(value)}" for key, value in options.items() if value)
+
+    def _question(self, studied: list[str]) -> str:
+        if studied:
+            return f"Is {' or '.join(studied)} better than kube-scheduler's default profile on this trace?"
+        if not is_cluster(self._trace):
+            return "How long do the pods of this trace wait, and how evenly are nodes used, under different policies?"
+        if self._mode == "snapshot":
+            return "How many nodes does tighter packing free, and how much does it concentrate services?"
+        return "How long do pods wait, and how are nodes used, under tighter packing?"
+
+    def _policy_lines(self, policies: dict[str, _Policy]) -> Iterator[str]:
+        shares_gpus = not is_cluster(self._trace)
+        if shares_gpus:
+            yield "    # GpuShare places GPU pods device by device."
+        for label, policy in policies.items():
+            fragment = with_gpu_share(policy.fragment) if shares_gpus else policy.fragment
+            yield f"    # {policy.description}"
+            yield f"    {_flow([label])[1:-1]}: {_flow(fragment)}"
+
+    def _shipped_policies(self) -> dict[str, _Policy]:
+        policies = {}
+        if is_cluster(self._trace):
+            description = "The default profile, but NodeResourcesFit prefers the fuller node."
+            policies["MostAllocated"] = _Policy(description, {"profile": "MostAllocated"})
+        else:
+            policies["free-memory"] = _Policy("Most free memory first.", {"score": {"FreeMemory": 1}})
+        policies["best-fit"] = _Policy("Least left over after the pod is placed.", {"score": {"BestFit": 1}})
+        if self._has_queue_policies:
+            for name, policy in QUEUE_POLICIES.items():
+                if policy.estimates in (None, self._estimates):
+                    policies[name] = _Policy(policy.description, fragment_of_names([name]))
+        return policies
+
+    def _studied_policies(self) -> dict[str, _Policy]:
+        policies: dict[str, _Policy] = {}
+        for text in dict.fromkeys(self._study.policies):
+            if text == DEFAULT:
+                continue
+            if is_profile_file(Path(text)):
+                label = Path(text).stem
+                fragment = {"profile": str(Path(text).resolve())}
+            else:
+                names = split_names(text, where="--policy")
+                label = "+".join(Path(name.rpartition(":")[2]).stem for name in names)
+                fragment = fragment_of_names(list(map(_absolute, names)), where="--policy")
+            label = re.sub(r"[^\w.+-]+", "-", label)
+            policies[_unused(label, {DEFAULT, *policies})] = _Policy("The policy under study.", fragment)
+        return policies
+
+    def _rivals(self) -> dict[str, _Policy]:
+        """Choose for each policy under study the strongest shipped one that orders jobs, places them, or does both."""
+        ordering = "shortest-first" if self._estimates == "requested" else "shortest-oracle"
+        if self._study.preempts:
+            ordering = "shortest-remaining-time"
+        placing = "best-fit"
+        if self._mode == "inflate" and requests(self._trace)["gpu"].any():
+            placing = "FGD"
+        rivals = {}
+        for text in self._study.policies:
+            points = _extension_points(text)
+            names = []
+            if self._is_timed and points & _ORDERING_POINTS:
+                names.append(ordering)
+            if points & _PLACING_POINTS or not names:
+                names.append(placing)
+            rivals["+".join(names)] = _Policy("The strongest shipped policy of its kind.", fragment_of_names(names))
+        return rivals
+
+    def _replicates(self) -> dict[str, Any] | None:
+        draws = self._study.draws
+        if draws:
+            return {"draws": draws}
+        if not (self._seeks_verdict and self._is_timed):
+            return None
+        return suggest_replicates(self._trace, _DRAWS if draws is None else 0, resample=True)
+
+    def _seed_lines(self, replicates: dict[str, Any] | None) -> Iterator[str]:
+        if not self._study.has_waits:
+            yield "  # No job waits, so only the trace itself is replayed. Delete the seed to run its draws too."
+            yield f"  seed: [{RECORDED_SEED}]"
+        elif replicates is None and self._study.draws is None:
+            seeds = _SEEDS if self._seeks_verdict and self._mode != "snapshot" else _FEW_SEEDS
+            yield "  # The seed breaks ties between equally good nodes."
+            yield f"  seed: {list(range(1, seeds + 1))}"
+
+    def _edit(self) -> dict[str, Any]:
+        loads = self._study.loads
+        if not loads:
+            return {}
+        return {"load": "${load}" if len(loads) > 1 else _plain_number(loads[0])}
+
+    def _replay(self) -> dict[str, Any]:
+        replay: dict[str, Any] = {}
+        if self._mode != self._trace.manifest.replay_mode:
+            replay["mode"] = self._mode
+        if self._is_timed and (self._has_queue_policies or self._study.policies):
+            replay["estimates"] = self._estimates
+        if self._is_timed and self._study.policies:
+            # Equal results in far less time. `explain` simulates a run again when it is asked.
+            replay["decisions"] = "none"
+        return replay
 
 
-def _has_batch_jobs(trace: Trace) -> bool:
-    """Return whether a trace is one of timed jobs that nearly all have a run time."""
-    is_timed = trace.manifest.replay_mode == "timestamp"
-    return is_timed and trace.manifest.generator is None and bool(valid(trace.pods, "run_us").mean() > 0.9)
+def _extension_points(text: str) -> set[str]:
+    """Return the extension points of a named policy's plugins. A profile's file counts as a score."""
+    if is_profile_file(Path(text)):
+        return {"score"}
+    points = set()
+    for name in split_names(text, where="--policy"):
+        for plugin in plugins_of(name, where="--policy"):
+            if plugin in registry.SCORING_STRATEGIES:
+                points.add("score")
+            elif plugin != DEFAULT:
+                points.update(registry.points_of(registry.find(plugin, where="--policy").cls))
+    return points
+
+
+def _absolute(name: str) -> str:
+    """Make the path in ``file.py`` or ``file.py:Class`` absolute."""
+    file, suffix, rest = name.rpartition(".py")
+    if not suffix or rest[:1] not in ("", ":"):
+        return name
+    return f"{Path(file + suffix).resolve()}{rest}"
+
+
+def _unused(label: str, taken: Container[str]) -> str:
+    numbered = (f"{label}-{number}" for number in count(2))
+    return next(candidate for candidate in chain([label], numbered) if candidate not in taken)
+
+
+def _plain_number(number: float) -> float:
+    return int(number) if number == int(number) else number
+
+
+def _flow(value: Any) -> str:
+    """Write a list or mapping as one line of YAML."""
+    return yaml.safe_dump(value, default_flow_style=True, width=math.inf, sort_keys=False, allow_unicode=True).strip()

@@ -99,6 +99,7 @@ class Plan:
             "experiment": experiment.name,
             "question": experiment.question,
             "baseline": experiment.baseline,
+            **({"focus": list(experiment.focus)} if experiment.focus else {}),
             "axes": experiment.axis_values,
             "unresolved": self.unresolved,
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),

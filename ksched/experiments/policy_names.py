@@ -43,10 +43,12 @@ QUEUE_POLICIES = {
 """The queue policies of ``ksched compare TRACE``, by name."""
 
 
-def plugins_of(name: str) -> list[str]:
+def plugins_of(name: str, base: Path | None = None, where: str | None = None) -> list[str]:
     """Return the plugins that a name stands for. A plugin may be spelled as in reports: ``best-fit`` is BestFit."""
     if name in QUEUE_POLICIES:
         return list(QUEUE_POLICIES[name].plugins)
+    if name.endswith(".py"):
+        return [registry.sole_plugin(name, base, where)]
     known = (*SCORING_STRATEGIES, *registry.registered()) if name.islower() else ()
     spelled = [one for one in known if one.lower() == name.replace("-", "")]
     return spelled if len(spelled) == 1 and name not in known else [name]
@@ -69,7 +71,8 @@ def is_profile_file(path: Path) -> bool:
 
 def split_names(text: str, base: Path = Path(), where: str | None = None) -> list[str]:
     """Split ``A+B``, unless the plus sign is part of the path of a plugin's file. No part may be empty."""
-    names = [text] if os.path.isfile(base / text.rpartition(":")[0]) else text.split("+")
+    file = text if text.endswith(".py") else text.rpartition(":")[0]
+    names = [text] if os.path.isfile(base / file) else text.split("+")
     given = [name.strip() for name in names if name.strip()]
     if not given:
         hint = f"name one, such as {DEFAULT} or fcfs+best-fit; `ksched plugins list` shows what is installed"
@@ -89,7 +92,7 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
     """
     queued = (QUEUE_POLICIES[name] for name in names if name in QUEUE_POLICIES)
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
-    names = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name)]
+    names = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
     plugins = [name for name in names if name not in SCORING_STRATEGIES]
     classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
     own = {getattr(cls, "name", None) for cls in classes.values()}
@@ -100,6 +103,14 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
         "args": args,
     }
     return {key: value for key, value in fragment.items() if value}
+
+
+def with_gpu_share(fragment: dict[str, Any]) -> dict[str, Any]:
+    """Add GpuShare, which places GPU pods device by device, to a fragment in the short form."""
+    plugins = fragment.get("plugins", ())
+    if "profile" in fragment or "GpuShare" in (*plugins, *fragment.get("filter", ())):
+        return fragment
+    return fragment | {"plugins": [*plugins, "GpuShare"]}
 
 
 def _companions(cls: type) -> list[str]:
@@ -117,7 +128,7 @@ def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> di
     A bare policy in an experiment file arrives as ``profile``, and other axes may have added keys to it.
     """
     text = keys.get("profile")
-    if text is None or is_profile_file(folder / text) or ("/" in text and ":" not in text):
+    if text is None or is_profile_file(folder / text) or ("/" in text and ":" not in text and ".py" not in text):
         return dict(keys)
     expanded = {key: value for key, value in keys.items() if key != "profile"}
     for key, value in fragment_of_names(split_names(text, folder, where), folder, where).items():

@@ -252,9 +252,14 @@ def run_in_batches(plan: Plan, run: Callable[[Plan], Sweep], enough: Callable[[P
         # A run that does not depend on the seed belongs to every batch.
         chosen = tuple(s for s in plan.selected if SEED not in s.axes or s.axes[SEED] in seeds[:count])
         sweep = run(replace(plan, selected=chosen))
-        done += sweep.result.done
         if sweep.result.failed or enough(sweep.directory, seeds[:count]) or count >= len(seeds):
-            earlier = set(done)  # the last batch includes the runs of the earlier ones
-            kept = [run_id for run_id in sweep.result.kept if run_id not in earlier]
-            return replace(sweep, result=SweepResult(done, kept, sweep.result.failed))
+            return with_earlier_runs(sweep, done)
+        done += sweep.result.done
         count += STEP
+
+
+def with_earlier_runs(sweep: Sweep, earlier: Sequence[str]) -> Sweep:
+    """Count the runs that ``earlier`` batches made as done, although the last one found them finished."""
+    made = set(earlier)
+    kept = [run_id for run_id in sweep.result.kept if run_id not in made]
+    return replace(sweep, result=SweepResult([*earlier, *sweep.result.done], kept, sweep.result.failed))

@@ -20,7 +20,6 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
-from ksched.framework.configure.plugin_modules import load_file
 from ksched.framework.configure.plugin_state import seed_generators
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.report.analysis.grid import Grid
@@ -187,25 +186,5 @@ def _unpack(candidate: Candidate, folder: Path) -> Any:
     policy = json.loads(json.dumps(candidate.policy).replace(sent, here))
     if isinstance(policy, dict | None):
         return policy
-    names = [name for given in ([policy] if isinstance(policy, str) else policy) for name in _plugins_in(given)]
+    names = [name for given in ([policy] if isinstance(policy, str) else policy) for name in registry.plugins_in(given)]
     return names[0] if len(names) == 1 else names
-
-
-def _plugins_in(reference: str) -> list[str]:
-    """Expand a Python file to the plugins that it defines, without their base classes."""
-    if not reference.endswith(".py"):
-        return [reference]
-    module = load_file(reference, None, None)
-    classes = {
-        name: cls
-        for name, cls in vars(module).items()
-        if isinstance(cls, type) and cls.__module__ == module.__name__ and registry.points_of(cls)
-    }
-    bases = {base for cls in classes.values() for base in cls.__mro__[1:]}
-    if not (names := [name for name, cls in classes.items() if cls not in bases and cls.__name__ == name]):
-        raise InputError(
-            "the source defines no plugin",
-            where=reference,
-            hint="a plugin is a class with a name and a method such as score(self, cycle, pod, nodes)",
-        )
-    return [f"{reference}:{name}" for name in names]

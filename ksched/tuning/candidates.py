@@ -82,9 +82,13 @@ def with_candidates(
             policies[value.name] = fragment
     train = document.as_typed(tune.train, ("tune", "train")) if training else {}
     # A key that the search turns into an axis may have been a top-level key.
-    data = {key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy", *train)}
+    data = {
+        key: value for key, value in plain_keys(experiment).items() if key not in ("tune", "policy", "focus", *train)
+    }
     axes = {**data.get("axes", {}), "policy": policies, **train}
     data["axes"] = {"policy": policies} | axes if training else axes
+    if experiment.focus and not training:
+        data["focus"] = [name for name in policies if (policy if name in candidates else name) in experiment.focus]
     # The report answers whether the search reached its goal, unless the file asks for something else.
     data.setdefault("primary", [*tune.goal, "scheduled_pods"])
     return rewritten(experiment, data, "with values for its arguments")

@@ -139,6 +139,8 @@ def find(
     reference: str, *, base: Path | None = None, where: str | None = None, family: Family = PLUGINS
 ) -> PluginClass:
     """Resolve a plugin reference; files are relative to ``base`` (default: the working directory)."""
+    if reference.endswith(".py"):
+        reference = sole_plugin(reference, base, where)
     if ":" in reference:
         cls = load_class(reference, base=base, where=where)
     else:
@@ -155,9 +157,7 @@ def find(
             raise InputError(
                 f"unknown plugin {reference!r}{suggestion(reference, [*registered(family), *strategies])}",
                 where=where,
-                hint=f"name its class too: {reference}:MyPolicy"
-                if reference.endswith(".py")
-                else "`ksched plugins list` shows what is installed; a custom plugin is named module:Class or "
+                hint="`ksched plugins list` shows what is installed; a custom plugin is named module:Class or "
                 "path/to/file.py:Class",
             )
         try:
@@ -169,6 +169,35 @@ def find(
                 where=where,
             ) from error
     return PluginClass(_checked_name(cls, reference, where, family), cls, reference)
+
+
+def plugins_in(reference: str, base: Path | None = None, where: str | None = None) -> list[str]:
+    """Expand a Python file to the plugins that it defines, without their base classes. Keep any other reference."""
+    if not reference.endswith(".py"):
+        return [reference]
+    module = load_file(reference, base, where)
+    classes = [
+        cls
+        for name, cls in vars(module).items()
+        if isinstance(cls, type) and cls.__module__ == module.__name__ and cls.__name__ == name
+    ]
+    plugins = [cls for cls in classes if points_of(cls)]
+    if not plugins:
+        hint = "a plugin is a class with a name and a method such as score(self, cycle, pod, nodes)"
+        hint = next(filter(None, map(meant_methods, classes)), hint)
+        raise InputError("the source defines no plugin", where=reference, hint=hint)
+    bases = {base for cls in plugins for base in cls.__mro__[1:]}
+    return [f"{reference}:{cls.__name__}" for cls in plugins if cls not in bases]
+
+
+def sole_plugin(file: str, base: Path | None = None, where: str | None = None) -> str:
+    """Return the reference of a file's only plugin. Raise InputError if it has none or several."""
+    references = plugins_in(file, base, where)
+    if len(references) > 1:
+        names = ", ".join(reference.rpartition(":")[2] for reference in references)
+        hint = f"name one, as in {references[0]}, or join several with +"
+        raise InputError(f"{file} defines several plugins: {names}", where=where, hint=hint)
+    return references[0]
 
 
 def suggestion(name: str, known: Iterable[str]) -> str:
