@@ -20,6 +20,7 @@ from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
 from ksched.traces import Trace, replicates
@@ -72,6 +73,7 @@ class TraceSummary:
     warnings: tuple[ImportWarningRecord, ...] = ()
     is_dump: bool = False
     """Whether it is a Kubernetes cluster at one moment."""
+    default_estimates: Estimates | None = None
 
 
 @dataclass(frozen=True)
@@ -141,7 +143,10 @@ class Workloads:
                 where=fragment.where(("replay", "estimates")),
                 hint="use source run-time, with an error, or history",
             )
-        whole = RunWorkload(trace, model.replay.resolved(trace.replay_mode, where=fragment.where()), seed)
+        replay = model.replay
+        if estimates is None and (replay.mode or trace.replay_mode) == "timestamp":
+            replay = replay.model_copy(update={"estimates": trace.default_estimates})
+        whole = RunWorkload(trace, replay.resolved(trace.replay_mode, where=fragment.where()), seed)
         with _located(fragment):
             found = whole if options is None else self._replicate(whole, options, seed)
         if unit and found.replicate is not None:
@@ -196,6 +201,7 @@ class Workloads:
             pods=trace.pods.num_rows,
             warnings=trace.manifest.warnings,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
+            default_estimates=default_estimates(trace),
         )
 
     def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:

@@ -79,7 +79,7 @@ class Episodes:
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
         if any(run.external for run in self.runs):
             raise InputError("an agent cannot act for an external scheduler", where=CALLER)
-        self.nodes = max(trace_of(run).nodes.num_rows for run in self.runs)
+        self.nodes = max(sum(trace_of(run).nodes["count"].to_pylist()) for run in self.runs)
         """The most nodes that any of the traces has."""
 
     def choose(self, seed: int | None, rng: np.random.Generator) -> tuple[int, RunSpec]:

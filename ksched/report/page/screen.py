@@ -74,6 +74,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
             lines.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", style="yellow"))
         printed = "".join(text.plain for block in blocks[:shown_blocks] for row in block.rows for text in row)
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes]]
+        dim += validity.workload_edits(comparison)  # never left out: the result holds only for the edit
         opening, table = [Text(" ".join(sentences), "bold"), *causes], _table(header, blocks[:shown_blocks], width)
         return Group(*opening, "", *table, *[""] * bool(lines), *lines, *(Text(text, style="dim") for text in dim))
 

@@ -22,6 +22,7 @@ from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 NEEDS_DRAWS = "windows give no verdict; for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
+_EDIT_NOTE = "the named workload "
 _WARNING = "warning: "
 _FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
 
@@ -53,7 +54,9 @@ def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[
     found += _never_ran(comparison)
     found += _replication(comparison)
     found += _windows(comparison)
-    return [*found, *(import_notes(comparison) if with_notes else ())]
+    if with_notes:
+        return [*found, *workload_edits(comparison), *import_notes(comparison)]
+    return found
 
 
 def _incomplete(comparison: Comparison) -> list[str]:
@@ -87,11 +90,18 @@ def _of_imports(comparison: Comparison) -> list[str]:
     ]
 
 
+def workload_edits(comparison: Comparison) -> list[str]:
+    """State, in a sentence for each named workload, how it was cut from its public trace."""
+    imports = comparison.results.plan.get("imports", {}).values()
+    notes = dict.fromkeys(note for imported in imports for note in imported["notes"])
+    return [f"{capitalised(note)}." for note in notes if note.startswith(_EDIT_NOTE)]
+
+
 def import_notes(comparison: Comparison) -> list[str]:
     """State, in a paragraph for each trace, what its import inferred, changed or left out."""
     found = []
     for name, imported in comparison.results.plan.get("imports", {}).items():
-        if notes := [note for note in imported["notes"] if not note.startswith(_WARNING)]:
+        if notes := [note for note in imported["notes"] if not note.startswith((_WARNING, _EDIT_NOTE))]:
             found.append(f"Trace {name}, as imported. " + " ".join(f"{capitalised(note)}." for note in notes))
     return found
 

@@ -5,8 +5,10 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.inspection.feasibility import schedulable
@@ -76,6 +78,17 @@ def test_an_edited_copy_keeps_the_note_and_the_estimates(mirror, tmp_path):
     assert PHILLY.edit_note in copy.notes
     assert default_estimates(copy).source == "requested"
     assert default_estimates(ksched.load_trace("philly")) is None
+
+
+@pytest.mark.slow
+def test_runs_get_the_estimates_and_reports_state_the_edit(mirror, tmp_path):
+    results = tmp_path / "results"
+    ksched.evaluate(["Fifo", "ShortestJobFirst"], "philly-busy", output=results, jobs=1, progress=False)
+    runs = ksched.open_results(results).finished
+    assert {run.facts["config"]["replay"]["estimates"]["source"] for run in runs} == {"requested"}
+    printed = CliRunner().invoke(app, ["report", str(results)], catch_exceptions=False).output
+    for text in (printed, (results / "report" / "index.html").read_text("utf-8")):
+        assert "named workload philly-busy is 14 days of" in " ".join(text.split())
 
 
 def test_files_without_the_period_are_refused(tmp_path):
