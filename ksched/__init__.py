@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from ksched.framework import Framework as Framework
     from ksched.framework import Status as Status
     from ksched.framework import load_configuration as load_configuration
+    from ksched.framework.configure.models import load_once as load_once
     from ksched.inspection.diff import diff as diff
     from ksched.inspection.divergence import divergences as divergences
     from ksched.inspection.explain import explain_run as explain_run
@@ -56,6 +57,7 @@ _PUBLIC = {
     "diff": "ksched.inspection.diff:diff",
     "divergences": "ksched.inspection.divergence:divergences",
     "evaluate": "ksched.evaluation:evaluate",
+    "load_once": "ksched.framework.configure.models:load_once",
     "explain": "ksched.inspection.manifests.explain:explain_objects",
     "explain_run": "ksched.inspection.explain:explain_run",
     "life": "ksched.inspection.life:life",

@@ -46,6 +46,7 @@ def benchmark(
     from ksched.experiments.policy_names import plugins_of
     from ksched.experiments.store import writing
     from ksched.framework.configure import registry
+    from ksched.framework.configure.private_copy import own_copy
 
     arguments = {} if args is None else {plugins_of(plugins[0])[-1]: parse_arguments(args)}
     try:
@@ -54,7 +55,8 @@ def benchmark(
         policy["args"] = own | {name: own.get(name, {}) | values for name, values in arguments.items()}
         for reference in plugins:
             if ".py:" in reference and time_limit is None:  # these checks have no time limit
-                warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
+                with own_copy():
+                    warn_of_plugin(registry.find(reference), arguments.get(reference, {}), console)
         with exiting_on_interrupt():
             card = run_benchmark(
                 policy,

@@ -217,11 +217,13 @@ def _run(
 ) -> Sweep:
     """Check the user's plugins, run a plan with the ``options`` of run_plan, and print how many runs were made."""
     from ksched.experiments.sweep import default_output, run_plan, with_earlier_runs
+    from ksched.framework.configure.private_copy import own_copy
     from ksched.result_directory.layout import ResultDirectory
 
     # Violations may be deliberate, so only a plugin that hangs stops the experiment.
-    for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
-        warn_of_plugin(plugin, args, console)
+    with own_copy():
+        for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
+            warn_of_plugin(plugin, args, console)
     run_one: Callable[[Plan], Sweep] = partial(run_plan, output=output, **options)
     started = time.monotonic()
     with exiting_on_interrupt():

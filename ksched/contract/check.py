@@ -23,6 +23,7 @@ from ksched.contract.clauses import CLAUSES, Clause, Subject
 from ksched.contract.clusters import complete_node
 from ksched.contract.snapshots import kept_state
 from ksched.errors import InputError, KschedError
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.mistakes import check_methods, definition, line_of, meant_methods, misspelt
 from ksched.framework.protocols import POINTS, implements
@@ -103,7 +104,8 @@ def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> 
         >>> check()
     """
     if isinstance(plugin, str):
-        found = find(plugin)
+        with own_copy():  # the checks must not change what later runs start from
+            found = find(plugin)
     else:
         found = PluginClass(_name(plugin), plugin, plugin.__qualname__)
     subject = Subject(found, dict(args) if args else None)

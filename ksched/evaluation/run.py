@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +17,9 @@ from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.inline import Inputs, scratch_folder
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.store import ResultStore
-from ksched.experiments.sweep import run_plan
-from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
+from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
+from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.report.analysis.primary import find_name
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
 
@@ -37,6 +39,7 @@ def evaluate(
     jobs: int | None = None,
     executor: str = PROCESSES,
     progress: bool = True,
+    isolate: bool = True,
     **keys: Any,
 ) -> Evaluation:
     """Run policies on a workload and compare them with the first one.
@@ -55,6 +58,8 @@ def evaluate(
             together have at most 200 pods.
         executor: "processes" or "dask://HOST:PORT". Dask workers must be able to reach ``output``.
         progress: Whether to show progress and warnings.
+        isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
+            one run after another, for debugging and online learning. Such runs are never reused or simulated again.
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
             a list or range.
 
@@ -76,27 +81,51 @@ def evaluate(
     functions = [metric for metric in metrics if not isinstance(metric, str)]
     keys = {"name": "evaluate", **keys}
     inputs = Inputs(None if output is None else ResultStore(Path(output)).inputs_folder(keys["name"]))
-    experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
-    checked_metrics(experiment, functions)
-    plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
-    if progress and (obstacle := why_no_verdict(plan)):
-        sys.stderr.write(f"warning: {obstacle}\n")
-    cache = None
-    if output is None:  # a directory for each call, so that earlier results stay valid
-        cache = scratch_folder() / "runs"
-        output = scratch_folder() / sha256(experiment.document.text + canonical_json(plan.to_json()))[:ID_LENGTH]
-    if jobs is None and executor == PROCESSES and _is_small(plan):
+    if not isolate:
+        if jobs not in (None, 1) or executor != PROCESSES:
+            raise InputError("isolate=False runs in this process", where=_CALLER, hint="leave out jobs= and executor=")
         jobs = 1
-    is_kept = cache is None
-    sweep = run_plan(
-        plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache, find_divergences=is_kept
-    )
+    with nullcontext() if isolate else _lending(inputs):
+        experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
+        checked_metrics(experiment, functions)
+        plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
+        sweep = _run(plan, output, inputs.usable_jobs(jobs), executor, progress)
+    warn_of_private_changes(sweep)
     sweep.raise_failures()
     if experiment.exports:
         from ksched.report.export.load_curves import write_exports
 
         write_exports(sweep.directory)
     return Evaluation(sweep, functions)
+
+
+@contextmanager
+def _lending(inputs: Inputs) -> Iterator[None]:
+    """Let runs use the caller's own objects."""
+    from ksched.framework.configure.snapshots import take_back
+
+    try:
+        with without_isolation():
+            yield
+    finally:
+        for snapshot in inputs.snapshots:
+            take_back(snapshot)
+        unload_files()  # later runs must not start from what these have left
+
+
+def _run(plan: Plan, output: Path | str | None, jobs: int | None, executor: str, progress: bool) -> Sweep:
+    if progress and (obstacle := why_no_verdict(plan)):
+        sys.stderr.write(f"warning: {obstacle}\n")
+    cache = None
+    if output is None:  # a directory for each call, so that earlier results stay valid
+        cache = scratch_folder() / "runs"
+        output = scratch_folder() / sha256(plan.experiment.document.text + canonical_json(plan.to_json()))[:ID_LENGTH]
+    if jobs is None and executor == PROCESSES and _is_small(plan):
+        jobs = 1
+    resimulates = cache is None and is_isolating()
+    return run_plan(
+        plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache, find_divergences=resimulates
+    )
 
 
 def why_no_verdict(plan: Plan) -> str:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import atexit
 import os
 import shutil
+import sys
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import yaml
@@ -28,8 +29,14 @@ from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.policy_names import fragment_of_names, is_profile_file, split_names
 from ksched.experiments.store import writing
 from ksched.framework.configure import registry
+from ksched.framework.configure.private_copy import is_isolating
 from ksched.traces import Trace
 from ksched.traces.known_files import dump_paths
+
+if TYPE_CHECKING:
+    from ksched.framework.configure.snapshots import Snapshot
+
+_WITHOUT_PLUGINS = ("args", "command", "configuration", "disable", "disabled", "pluginConfig")
 
 
 @cache
@@ -50,11 +57,14 @@ class Inputs:
         self._folder = folder
         self._references: dict[int, str] = {}
         """The references of the plugins that were stored together for the current policy, by their IDs."""
+        self._has_named_modules = False
+        self.snapshots: list[Snapshot] = []
+        """Those taken so far, without their content."""
 
     def experiment(self, keys: Mapping[str, Any], caller: str) -> Experiment:
         """Read the keys of an experiment file. Paths are relative to the working directory; errors name ``caller``."""
         keys = dict(keys)
-        for kind, convert in (("policy", self.policy), ("trace", self.trace)):
+        for kind, convert in (("policy", self.submit), ("trace", self.trace)):
             axes = keys.get("axes")
             if keys.get(kind) is not None:
                 keys[kind] = convert(keys[kind])
@@ -62,6 +72,37 @@ class Inputs:
                 keys["axes"] = {**axes, kind: {name: convert(value) for name, value in axes[kind].items()}}
         (document,) = load_documents(yaml.safe_dump(self.plain(keys), sort_keys=False, allow_unicode=True), caller)
         return read_experiment(_Unnumbered(document), Path(caller).absolute())
+
+    def submit(self, given: Any) -> dict[str, Any]:
+        """Convert a policy like :meth:`policy`. A plugin that is named by its module is taken as it is in memory."""
+        if isinstance(given, str):
+            given = self.policy(given)
+        for reference in _names_in(given):
+            if registry.user_module_of(reference):
+                with suppress(InputError):  # planning reports it, with its place
+                    registry.find(reference)
+        return dict(self.as_submitted(given, self.policy))
+
+    def as_submitted(self, given: Any, convert: Callable[[Any], Any]) -> Any:
+        """Convert a policy with snapshots of the plugins that it names in modules which are imported."""
+        classes = {}
+        for reference in _names_in(given):
+            module = registry.user_module_of(reference)
+            if ".py:" in reference and not is_isolating():  # its runs must not be reused either
+                classes[reference] = registry.find(reference).cls
+            elif module in sys.modules:
+                plugin = registry.find(reference)
+                if module != "__main__":
+                    plugin.source_hash()  # refuses a module whose file was edited after its import
+                classes[reference] = plugin.cls
+        if classes:
+            self._has_named_modules = True
+            try:
+                with suppress(InputError):  # each process then imports the module, and warns if runs share it
+                    return convert(_replaced(given, classes))
+            finally:
+                self._has_named_modules = False
+        return convert(given)
 
     def policy(self, given: Any) -> dict[str, Any]:
         """Convert a mapping, a profile file, names (``A+B``), a plugin or a list of plugins to a fragment.
@@ -87,20 +128,26 @@ class Inputs:
 
     @contextmanager
     def _together(self, policy: Any) -> Iterator[None]:
-        from ksched.framework.configure import snapshots
-
         named: dict[str, object] = {}
         for plugin in {id(plugin): plugin for plugin in _plugins_in(policy)}.values():
             name = (plugin if isinstance(plugin, type) else type(plugin)).__name__
             named[f"{name}{len(named)}" if name in named else name] = plugin
-        if len(named) > 1:
-            digest, content = snapshots.dump(named)
-            path = self._store(f"{next(iter(named))}-{digest[:ID_LENGTH]}{registry.SNAPSHOT}", content)
+        if named:
+            first = next(iter(named))
+            path = self._store_snapshot(first, named if len(named) > 1 else named[first])
             self._references = {id(plugin): f"{path}:{name}" for name, plugin in named.items()}
         try:
             yield
         finally:
             self._references = {}
+
+    def usable_jobs(self, jobs: int | None) -> int | None:
+        """Return ``jobs``, or 1 with a warning if a policy holds something that no other process can get."""
+        local_types = [name for snapshot in self.snapshots for name in snapshot.local_types]
+        if local_types and jobs != 1:
+            sys.stderr.write(f"warning: a policy holds a {local_types[0]}, so all runs are made in this process\n")
+            return 1
+        return jobs
 
     def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
         """Convert a job table, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment."""
@@ -137,8 +184,6 @@ class Inputs:
         return self._reference(value)
 
     def _reference(self, plugin: Any) -> str:
-        from ksched.framework.configure import snapshots
-
         if isinstance(plugin, str | os.PathLike):
             return str(os.fspath(plugin))
         if id(plugin) in self._references:
@@ -151,8 +196,17 @@ class Inputs:
             )
         if plugin is cls and (name := registry.registered_name(cls)):
             return name
-        digest, content = snapshots.dump(plugin)
-        return f"{self._store(f'{cls.__name__}-{digest[:ID_LENGTH]}{registry.SNAPSHOT}', content)}:{cls.__name__}"
+        return f"{self._store_snapshot(cls.__name__, plugin)}:{cls.__name__}"
+
+    def _store_snapshot(self, name: str, plugins: object) -> Path:
+        from ksched.framework.configure import snapshots
+
+        if is_isolating():
+            snapshot = snapshots.dump(plugins, whole_modules=self._has_named_modules)
+        else:
+            snapshot = snapshots.lend(plugins)
+        self.snapshots.append(snapshot._replace(content=b""))
+        return self._store(f"{name}-{snapshot.digest[:ID_LENGTH]}{registry.SNAPSHOT}", snapshot.content)
 
     def _nodes(self, nodes: Any) -> str:
         """Return the ``nodes`` edit for a count, a share, a file or a table."""
@@ -180,6 +234,33 @@ class Inputs:
 
     def _path(self, name: str) -> Path:
         return (self._folder or scratch_folder() / "inputs").absolute() / name
+
+
+def _names_in(policy: Any) -> Iterator[str]:
+    """Yield the texts of a policy that may name a plugin which it enables."""
+    if isinstance(policy, str):
+        yield policy
+    elif isinstance(policy, Mapping):
+        for key, value in policy.items():
+            if key not in _WITHOUT_PLUGINS:
+                yield from _names_in([key, value])
+    elif isinstance(policy, list | tuple):
+        for item in policy:
+            yield from _names_in(item)
+
+
+def _replaced(policy: Any, classes: Mapping[str, type]) -> Any:
+    """Put classes in the place of their names, except among the values of arguments."""
+    if isinstance(policy, str):
+        return classes.get(policy, policy)
+    if type(policy) in (list, tuple):
+        return [_replaced(item, classes) for item in policy]
+    if not isinstance(policy, Mapping):
+        return policy
+    replaced = {classes.get(key, key): _replaced(value, classes) for key, value in policy.items()}
+    if isinstance(policy.get("args"), Mapping):
+        replaced["args"] = {classes.get(key, key): value for key, value in policy["args"].items()}
+    return replaced
 
 
 def _plugins_in(value: Any) -> Iterator[object]:

@@ -29,7 +29,7 @@ from ksched.experiments.policy import (
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration
-from ksched.framework.configure.plugin_state import fresh_plugins
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import (
     check_group_placement,
@@ -108,7 +108,7 @@ class Plan:
         }
 
 
-@fresh_plugins()
+@own_copy()
 def make_plan(
     experiment: Experiment,
     *,

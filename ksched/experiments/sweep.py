@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
@@ -20,6 +21,7 @@ from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, link_run, update_dataset
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.framework.configure.private_copy import PRIVATE_CHANGE
 from ksched.runs.simulation import simulate
 
 if TYPE_CHECKING:
@@ -121,10 +123,21 @@ def run_experiment(
         name = str(experiment.get("name"))
         inputs = Inputs(ResultStore(Path(output or default_output(name))).inputs_folder(name))
         loaded = inputs.experiment(experiment, "ksched.run_experiment")
+        jobs = inputs.usable_jobs(jobs)
     else:
         loaded = load_experiment(experiment)
     plan = make_plan(loaded, only=only, data=None if data is None else Path(data), many=many)
-    return run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins)
+    sweep = run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins)
+    warn_of_private_changes(sweep)
+    return sweep
+
+
+def warn_of_private_changes(sweep: Sweep) -> None:
+    """Tell a script that the variables of a plugin's module lack what the runs have collected in them."""
+    store = ResultStore(sweep.directory)
+    notes = (note for run_id in (*sweep.result.done, *sweep.result.kept) for note in store.facts(run_id)["notes"])
+    for note in sorted({note for note in notes if note.startswith(PRIVATE_CHANGE)}):
+        sys.stderr.write(f"warning: {note}\n")
 
 
 def run_plan(

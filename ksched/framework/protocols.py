@@ -25,8 +25,8 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeAlias, TypeVar, runtime_checkable
+from weakref import WeakKeyDictionary
 
 import numpy as np
 import numpy.typing as npt
@@ -637,7 +637,22 @@ def has_method(plugin: object, method: str) -> bool:
     return method not in _LATER or _parameters(getattr(found, "__func__", found)) == _LATER[method]
 
 
-@cache
+_Result = TypeVar("_Result")
+
+
+def weak_cache(function: Callable[[Any], _Result]) -> Callable[[Any], _Result]:
+    """Cache a function of a plugin's class or method, without keeping each run's copy of that alive."""
+    results: WeakKeyDictionary[Any, _Result] = WeakKeyDictionary()
+
+    def cached(key: Any) -> _Result:
+        if key not in results:
+            results[key] = function(key)
+        return results[key]
+
+    return cached
+
+
+@weak_cache
 def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the names of a method's parameters after ``self``."""
     return tuple(inspect.signature(function).parameters)[1:]

@@ -204,7 +204,6 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             self._setups[number] = setup = setup_of(self._with_agent(spec))
             setup.trace().kept_results = {}
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
-        self._setup = replace(self._setups[number], seed=spec.seed)
         self._number = number
         try:
             with watching_for_handovers():
@@ -243,7 +242,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
 
     def __getstate__(self) -> dict[str, Any]:
         """Leave out the simulation, which cannot be copied. A copy repeats the episode's actions instead."""
-        return vars(self) | {"_run": None, "_setups": {}, "_setup": None, "_is_running": self._run is not None}
+        return vars(self) | {"_run": None, "_setups": {}, "_is_running": self._run is not None}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         is_running = state.pop("_is_running")
@@ -255,21 +254,23 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
     def _replay(self) -> RunT:
         """Simulate the episode up to the present. Both paths give the same states, so the actions stay valid."""
         self.close()
-        spec, setup = self._spec, self._setup
+        spec = self._spec
+        setup = setup_of(self._with_agent(spec), like=self._setups[self._number])
         direct = not (self._needs_full_model or any(full_model_reasons(setup)))
         sampled = isinstance(self._reward, OfResults)
-        with ignoring_division_by_zero:
+        with ignoring_division_by_zero, setup.copy.resumed():
             simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
             self._run = run = self._paused(simulation)
-        for action in self._taken:
-            run.advance(action)
+            for action in self._taken:
+                run.advance(action)
         return run
 
     def _step(self, run: RunT, action: int) -> Transition:
         simulation, reward, invalid = run.simulation, 0.0, False
         if run.mask is not None:
             invalid = not is_valid(action, run.mask)
-            elapsed, waited = run.advance(action)
+            with simulation.copy.resumed():
+                elapsed, waited = run.advance(action)
             step = Step(
                 number=len(self._taken) + 1,
                 decision=run.decision,
@@ -286,6 +287,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         truncated = over and simulation.reached_horizon
         if over:
             reward += self._reward.at_end(Episode(self._spec, simulation, self._earned + reward, truncated))
+            simulation.copy.print_warnings()
             info["run_seed"] = self._spec.seed
         return state, reward, over and not truncated, truncated, info
 

@@ -86,7 +86,8 @@ class RunSession:
         self._retries = self._simulation.retry_in_bulk()
         self._skip_failures_before(0)
         self._scheduler.on_decision.append(self._decided)
-        self._to_next_decision()
+        with self._simulation.copy.resumed():
+            self._to_next_decision()
 
     def __repr__(self) -> str:
         axes = " ".join(f"{axis}={value}" for axis, value in self.spec.axes.items())
@@ -141,9 +142,12 @@ class RunSession:
         """
         self._held()
         position = self.position
-        self._stepper.decide()
-        made = self.decision if self.position > position else None
-        self._to_next_decision()  # which may pass a job policy's preemptions
+        with self._simulation.copy.resumed():
+            self._stepper.decide()
+            made = self.decision if self.position > position else None
+            self._to_next_decision()  # which may pass a job policy's preemptions
+        if self._over or position == 0:
+            self._simulation.copy.print_warnings()
         assert self.decision is not None
         return made or self.decision
 
@@ -201,7 +205,7 @@ class RunSession:
 
     def output(self) -> RunOutput:
         """Run to the end and return the simulation's output, with Arrow tables."""
-        with rare_collections():
+        with rare_collections(), self._simulation.copy.resumed():
             while not self._over:
                 self.step()
         if self._output is None:
@@ -226,9 +230,10 @@ class RunSession:
             retries.until = number
 
     def _run_until(self, there: Callable[[], bool], missing: str) -> RunSession:
-        with rare_collections():
+        with rare_collections(), self._simulation.copy.resumed():
             while not self._over and not there():
                 self.step()
+        self._simulation.copy.print_warnings()
         if self._over:
             raise InputError(f"{missing}: the run ends after {self.position} decisions, at {self.time_s:g} s")
         return self
@@ -439,7 +444,7 @@ def start_trace(
     """
     inputs = Inputs()
     fragments = {
-        "policy": inputs.policy(policy),
+        "policy": inputs.submit(policy),
         "trace": merge(inputs.trace(trace, nodes), {"replay": inputs.plain(replay or {})}),
         "cluster": inputs.plain(cluster or {}),
     }

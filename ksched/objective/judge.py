@@ -20,7 +20,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
-from ksched.framework.configure.plugin_state import seed_generators
+from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values

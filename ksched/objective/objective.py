@@ -310,7 +310,8 @@ def _pack(candidate: Any) -> Candidate:
 
         if isinstance(candidate, list | tuple):
             candidate = [stored(one, f"candidate{number}.py") for number, one in enumerate(candidate, 1)]
-        policy = Inputs(folder).plain_policy(stored(candidate))
+        inputs = Inputs(folder)
+        policy = inputs.as_submitted(stored(candidate), inputs.plain_policy)
         names = policy if isinstance(policy, list) else [policy]
         if not isinstance(policy, dict | None) and not all(isinstance(name, str) for name in names):
             raise InputError(f"{candidate!r:.80} is not a policy", hint="pass a plugin, a list of them, or source text")

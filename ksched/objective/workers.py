@@ -17,7 +17,7 @@ from ksched.common.worker_loop import Prepared, Rules, Task, plugin_location
 from ksched.errors import InputError
 from ksched.experiments.worker import describe
 from ksched.experiments.worker_process import start_small
-from ksched.framework.configure.plugin_state import has_run_user_code
+from ksched.framework.configure.private_copy import has_run_user_code
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 
 if TYPE_CHECKING:
@@ -81,7 +81,8 @@ def _prepare(problem: Problem) -> Prepared:
     sys.path[:] = problem.import_path
     from ksched.objective.judge import Judge
 
-    import_module("ksched.framework.configure.snapshots")  # once here, and not in every fork
+    for name in ("snapshots", "copying"):  # once here, and not in every fork
+        import_module(f"ksched.framework.configure.{name}")
     start_small()
     return Prepared(Judge(problem), has_run_user_code())
 

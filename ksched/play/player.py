@@ -15,6 +15,7 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
+from ksched.framework.configure.private_copy import own_copy
 from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
@@ -88,7 +89,9 @@ def _play(file: Play, cell: Cell) -> Record:
     for name in file.readers:
         source = with_reader(source, name, file.path)
     steps = file.steps
-    has_topology = any(plugin.name == TOPOLOGY_AWARE for one in source.load().profiles for plugin in one.plugins())
+    with own_copy():
+        configuration = source.load()
+    has_topology = any(plugin.name == TOPOLOGY_AWARE for one in configuration.profiles for plugin in one.plugins())
     if has_topology:
         numbers = count()
         steps = tuple(replace(step, apply=tuple(map(as_gang, step.apply, numbers))) for step in steps)
@@ -102,7 +105,7 @@ def _play(file: Play, cell: Cell) -> Record:
     record = Record(file.title(cell), file.span_ns, {}, {})
     cluster = build_cluster(
         options,
-        source.load(),
+        configuration,
         nodes,
         seed=cell.seed,
         folder=folder,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 from ksched.documents import KeyPath
 from ksched.errors import InputError
 from ksched.features import modules
+from ksched.framework.configure.private_copy import PrivateCopy
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -54,6 +55,7 @@ class Setup:
         trace: Loads that trace. Planning avoids this where it can.
         on_request: Set in a scenario (``ksched play``). Receives each request to a Service: its time in ns, its
             label, and the pod that answered or None.
+        copy: The copy of the user's code that ``scheduler`` was loaded from.
     """
 
     options: ClusterOptions
@@ -66,6 +68,7 @@ class Setup:
     replay: Mapping[str, Any] | None = None
     trace: Callable[[], Trace] = _no_trace
     on_request: Callable[[int, str, str | None], object] | None = None
+    copy: PrivateCopy = field(default_factory=PrivateCopy)
 
     @property
     def is_timed(self) -> bool:

@@ -16,7 +16,8 @@ from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
-from ksched.framework.configure.plugin_state import fresh_plugins, restore_plugins, seed_generators
+from ksched.framework.configure.global_generators import seed_generators
+from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
@@ -91,9 +92,8 @@ def _on_full_model(
 @contextmanager
 def _fresh_setup(spec: RunSpec) -> Iterator[Setup]:
     """Load a run's plugins, in the state in which they were submitted."""
-    with fresh_plugins():
-        setup = _setup(spec)
-        seed_generators(spec.seed)
+    setup = _setup(spec)
+    with setup.copy.active():
         yield setup
 
 
@@ -103,12 +103,15 @@ def _setup(spec: RunSpec) -> Setup:
     return setup_of(spec)
 
 
-def setup_of(spec: RunSpec) -> Setup:
-    """Load what the cluster of a run is built from."""
+def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
+    """Load what a run is built from, with its own copy of the plugins. ``like`` is an earlier setup of the same run."""
     assert spec.scheduler is not None
-    trace, options = trace_of(spec), spec.config["replay"]
-    restore_plugins()
-    scheduler = spec.scheduler.load()
+    if like is not None and like.copy.is_empty:
+        return replace(like, seed=spec.seed, copy=PrivateCopy())
+    trace = trace_of(spec) if like is None else like.trace()
+    options = spec.config["replay"]
+    with PrivateCopy(None if like is None else like.copy).active() as copy:
+        scheduler = spec.scheduler.load()
     if spec.uncached:
         profiles = tuple(replace(profile, uncached=frozenset(spec.uncached)) for profile in scheduler.profiles)
         scheduler = replace(scheduler, profiles=profiles)
@@ -120,6 +123,7 @@ def setup_of(spec: RunSpec) -> Setup:
         nodes=lambda: (*cluster_nodes(trace, max_pods=options["max_pods"]), *later_nodes(trace)),
         replay=options,
         trace=lambda: trace,
+        copy=copy,
     )
 
 
@@ -140,11 +144,15 @@ def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
     warnings = simulation.warnings(unknown.values())
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     output = simulation.output(timing, close=True)
+    output = replace(output, notes=(*output.notes, *simulation.copy.changes()))
     return replace(output, warnings=(*watch.warnings(output.tables["nodes"].num_rows), *warnings))
 
 
 class Simulation:
-    """A run in progress, advanced by :meth:`step`. Its pods are in the api-server unless it is ``direct``."""
+    """A run in progress, advanced by :meth:`step`. Its pods are in the api-server unless it is ``direct``.
+
+    Advance it within ``copy.resumed()``, so that plugins draw the run's own random numbers.
+    """
 
     def __init__(
         self,
@@ -157,6 +165,14 @@ class Simulation:
         takes_samples: bool = True,
     ) -> None:
         setup = setup or _setup(spec)
+        self.copy = setup.copy
+        with self.copy.active():
+            seed_generators(spec.seed)
+            self._build(spec, progress, kernel, setup, direct, takes_samples)
+
+    def _build(
+        self, spec: RunSpec, progress: Progress, kernel: Kernel | None, setup: Setup, direct: bool, takes_samples: bool
+    ) -> None:
         self._trace = trace = setup.trace()
         options, configuration = spec.config["replay"], setup.scheduler
         assert configuration is not None
@@ -237,6 +253,7 @@ class Simulation:
         if not self._wants_estimates:  # that some pods have none is usual
             known.add("estimated_run_s")
         return (
+            *self.copy.warnings,
             *remarks(self._trace, self._mode),
             *(text for _, text in missing_requests(self._trace).values()),
             *self._driver.warnings(),
@@ -253,6 +270,7 @@ class Simulation:
         ``close`` releases the cluster first, so that its objects and the tables are never in memory together.
         """
         self._driver.finish()
+        self.copy.flush()
         optional: dict[str, pa.Table] = {}
         for feature in self.cluster.features:
             optional |= feature.tables(self._driver.end_ns)

@@ -114,6 +114,7 @@ def capacity(
     else:
         keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
+        jobs = inputs.usable_jobs(jobs)
     known = checked_metrics(experiment, functions)
     texts = [target] if isinstance(target, str) else target or [ALL_PLACED]
     targets = [Target.parse(text, known) for text in texts]

@@ -148,7 +148,7 @@ def test_stateful_plugins_give_equal_tables_on_dask(folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["file", "sibling", "package"])
-def test_a_model_is_loaded_once_for_all_runs(folder, way):
+def test_a_module_is_executed_once_and_its_cached_functions_once_per_run(folder, way):
     log = folder / "loads"
     np.save(model := folder / "model.npy", np.ones(500_000))
     loads = (
@@ -157,7 +157,7 @@ def test_a_model_is_loaded_once_for_all_runs(folder, way):
     )
     source = PLUGIN.format(loads, "Mine.calls += 1; n = Mine.calls * MODEL[0] * lazy()[0]")
     placements({"mine": submitted(source, way, folder)}, [1, 2, 3, 4], folder)
-    assert log.read_text() == "xx"
+    assert log.read_text() == "x" * 5
 
 
 @pytest.mark.slow

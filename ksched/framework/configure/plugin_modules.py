@@ -10,14 +10,14 @@ import threading
 import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import cache
+from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import CodeType, ModuleType
 
 from ksched.errors import InputError
 from ksched.framework.configure.plugin_sources import imported_sources
-from ksched.framework.configure.plugin_state import LoadedCode
+from ksched.framework.configure.private_copy import private_module
 
 FILE_MODULE = "ksched_user_plugin_"
 """Name prefix of modules loaded from a file."""
@@ -45,52 +45,23 @@ def _import_for_plugin(name: str) -> Iterator[None]:
         _imported_for_plugins.pop()
 
 
-_loaded: dict[str, LoadedCode] = {}
-"""The state of the user's modules, by the name of the one that was asked for."""
-
-
-def _unload_if_spoiled(name: str) -> None:
-    """Forget a module, and those of the user that it reaches, if a run has changed what cannot be restored."""
-    if name in _loaded and _loaded[name].is_spoiled():
-        for module in _loaded.pop(name).modules:
-            sys.modules.pop(module, None)
-            _loaded.pop(module, None)
-
-
-def imported_afresh(name: str) -> ModuleType:
-    """Import a plugin's module, and remember the state of its project unless that is ksched."""
-    top = name.partition(".")[0]
-    if top in ("ksched", "ksched_plugins", "__main__"):
+def plugin_module(name: str) -> ModuleType:
+    """Import a plugin's module. Within a run, that gives the run's copy unless the module is ksched's."""
+    if is_shipped(name) or name == "__main__":
         return importlib.import_module(name)
-    with _lock:
-        _unload_if_spoiled(name)
-        module = importlib.import_module(name)
-        if name not in _loaded or id(module) not in _loaded[name].reached:
-            root = _root_of(top)
-            is_library = root is None or "site-packages" in root.parts or "dist-packages" in root.parts
-
-            @cache
-            def is_own(other: str) -> bool:
-                first = other.partition(".")[0]
-                is_beside = not is_library and first not in ("ksched", "ksched_plugins", "__main__")
-                return first == top or (is_beside and _root_of(first) == root)
-
-            _loaded[name] = LoadedCode([module], is_own, is_shared=True)
-        return module
+    return private_module(name, partial(importlib.import_module, name))
 
 
-def _root_of(top: str) -> Path | None:
-    """Return the folder that a top-level module or package was imported from."""
-    variables = getattr(sys.modules.get(top), "__dict__", {})
-    place = next(iter(variables.get("__path__") or ()), None) or variables.get("__file__")
-    return None if place is None else Path(place).parent
+def is_shipped(module: str) -> bool:
+    """Return whether a module is part of ksched or of its plugins."""
+    return module.partition(".")[0] in ("ksched", "ksched_plugins")
 
 
 def import_module(name: str, where: str | None) -> ModuleType:
     """Import a module by name; raise InputError on failure."""
     try:
         with _import_for_plugin(name):
-            return imported_afresh(name)
+            return plugin_module(name)
     except StartsExperiment:
         raise InputError(
             f"the module {name} starts an experiment when it is imported for its plugin",
@@ -106,8 +77,12 @@ def import_module(name: str, where: str | None) -> ModuleType:
 
 
 def load_file(target: str, base: Path | None, where: str | None) -> ModuleType:
-    """Return the module in the file ``target``, relative to ``base`` (default: here)."""
+    """Return the module in the file ``target``, relative to ``base`` (default: here); within a run, its copy."""
     path = ((base or Path.cwd()) / target).resolve()
+    return private_module(str(path), partial(_original, path, target, where), unload_files)
+
+
+def _original(path: Path, target: str, where: str | None) -> ModuleType:
     if not path.is_file():
         raise InputError(f"plugin file {target!r} does not exist", where=where, hint=f"looked for {path}")
     sources = _with_neighbours(path)
@@ -117,16 +92,18 @@ def load_file(target: str, base: Path | None, where: str | None) -> ModuleType:
     # No dot in it: pickle would import the package before the dot, which does not exist.
     name = f"{FILE_MODULE}{path.stem}_{digest}"
     with _lock:
-        for loaded in (name, *(key.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for key in sources)):
-            _unload_if_spoiled(loaded)
-        if name in sys.modules and all(module in sys.modules for module in _modules_of(name)):
+        if name in sys.modules:
             return sys.modules[name]
         _neighbours.offer(path.parent, {key: source for key, source in sources.items() if key != path.name})
         return _run(name, path)
 
 
-def _modules_of(name: str) -> set[str]:
-    return _loaded[name].modules if name in _loaded else set()
+def unload_files() -> None:
+    """Forget the modules of all plugin files and their siblings, which may refer to each other."""
+    with _lock:
+        for name in list(sys.modules):
+            if name.startswith(FILE_MODULE) or _neighbours.has(name):
+                del sys.modules[name]
 
 
 def _run(name: str, path: Path) -> ModuleType:
@@ -181,17 +158,6 @@ class _SourceLoader(SourceFileLoader):
     def get_code(self, fullname: str) -> CodeType:
         code: CodeType = self.source_to_code(self.get_data(self.path), self.path)
         return code
-
-    def exec_module(self, module: ModuleType) -> None:
-        try:
-            super().exec_module(module)
-        except StartsExperiment:
-            self._remember(module)
-            raise
-        self._remember(module)
-
-    def _remember(self, module: ModuleType) -> None:
-        _loaded[module.__name__] = LoadedCode([module], lambda name: name == module.__name__ or _neighbours.has(name))
 
 
 class _Neighbours:

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -16,12 +17,13 @@ from pydantic import BaseModel
 from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError
-from ksched.framework.configure.plugin_modules import import_module, imported_afresh, load_file
+from ksched.framework.configure.plugin_modules import import_module, is_shipped, load_file, plugin_module
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
+from ksched.framework.configure.private_copy import active_copy, originals
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.mistakes import check_methods, meant_methods
-from ksched.framework.protocols import POINTS
+from ksched.framework.protocols import POINTS, weak_cache
 
 
 class Family(NamedTuple):
@@ -93,7 +95,7 @@ class PluginClass:
             ) from error
 
 
-@cache
+@weak_cache
 def _takes_features(cls: type) -> bool:
     return "features" in inspect.signature(cls).parameters
 
@@ -104,8 +106,11 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
     InputError calls it ``what``.
     """
     if (snapshot := getattr(found, "__snapshot__", None)) is not None:
-        return str(snapshot.source_hash(read))
-    module = sys.modules.get(getattr(found, "__module__", ""))
+        with originals():
+            return str(snapshot.source_hash(read))
+    name = getattr(found, "__module__", "")
+    copy = active_copy()
+    module = sys.modules.get(name) or (copy.find(name) if copy else None)
     file = getattr(module, "__file__", None)
     if module is None or file is None or read(Path(file)) is None:
         raise InputError(
@@ -115,7 +120,8 @@ def source_hash(found: Any, what: str, *, where: str | None = None, read: Read =
         )
     if module.__name__.startswith("ksched_plugins."):
         return shipped_digest(module.__name__, file)
-    return source_digest(module.__name__, Path(file), read)
+    with originals():
+        return source_digest(module.__name__, Path(file), read)
 
 
 @cache
@@ -129,10 +135,20 @@ def registered(family: Family = PLUGINS) -> list[str]:
 
 
 def registered_name(cls: type) -> str | None:
-    """Return the entry point under which this very class is installed, if any."""
+    """Return the entry point under which this very class is shipped, if it is."""
+    if not is_shipped(cls.__module__):
+        return None
     value = f"{cls.__module__}:{cls.__qualname__}"
     points = (point for family in FAMILIES for point in _entry_points(family.group).values())
     return next((point.name for point in points if point.value == value and point.load() is cls), None)
+
+
+def user_module_of(reference: str) -> str | None:
+    """Return the user's module that ``module:Class`` or an entry point names; None for any other text."""
+    point = _entry_points(PLUGINS.group).get(reference)
+    module = point.module if point else reference.rpartition(":")[0]
+    is_module = all(map(str.isidentifier, module.split("."))) and not module.endswith((".py", SNAPSHOT))
+    return module if is_module and not is_shipped(module) else None
 
 
 def find(
@@ -161,8 +177,7 @@ def find(
                 "path/to/file.py:Class",
             )
         try:
-            imported_afresh(point.module)
-            cls = point.load()
+            cls = attrgetter(point.attr)(plugin_module(point.module))
         except Exception as error:
             raise InputError(
                 f"plugin {reference!r} ({point.value}) cannot be imported: {type(error).__name__}: {error}",

@@ -1,44 +1,50 @@
-"""Snapshots of plugin classes and instances that exist only in memory, such as those of a notebook cell.
+"""Snapshots of a policy as it is in memory when it is submitted: classes, instances and the variables that they use.
 
-A snapshot is a cloudpickle file, referenced as ``path/Name-hash.pkl:Name``. Like a ``.py`` plugin it is code: loading
-it executes it. Its hash covers the object's code and every value that the code refers to, and is the same in every
-process, which the bytes of a pickle are not. The plugins of one policy are in one file, so that they share variables.
+A snapshot is a pickle, referenced as ``path/Name-hash.pkl:Name``. Like a ``.py`` plugin it is code: loading it executes
+it. The plugins of one policy are in one file, so that they share variables. Each run loads the file for itself.
 """
 
 from __future__ import annotations
 
 import copy
-import dis
 import functools
+import gc
 import hashlib
+import importlib
 import inspect
 import io
-import marshal
 import pickle
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from importlib.util import find_spec, resolve_name
+import threading
+import uuid
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType
+from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-import cloudpickle
-
-from ksched._compat.deprecation import silenced
 from ksched.errors import InputError
-from ksched.framework.configure.loaded_modules import nested_code
-from ksched.framework.configure.plugin_modules import imported_afresh
+from ksched.framework.configure.fingerprint import Fingerprint, editable_file
+from ksched.framework.configure.models import loaded_models
+from ksched.framework.configure.pickling import (
+    NOWHERE,
+    CodePickler,
+    UserCode,
+    cached,
+    last,
+    own_variables,
+    quiet_pickling,
+    unpickle,
+)
 from ksched.framework.configure.plugin_sources import Read, source_digest
-from ksched.framework.configure.plugin_state import LoadedCode
+from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code
 
 _PYTHON = "{}.{}".format(*sys.version_info)
-_LIBRARIES = frozenset({"site-packages", "dist-packages"})
-_CACHED_FUNCTION = type(functools.cache(len))
-_DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
-"""Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""
-_LAZY_ANNOTATIONS = ("__annotate_func__", "__annotations_cache__")
-"""From Python 3.14 on. The function refers to the whole namespace of its class."""
+_PROCESS = uuid.uuid4().hex
+_NEW_LOCKS = {"lock": threading.Lock, "RLock": threading.RLock}
+_DEEPEST_PATH = 5
+_held: dict[str, Any] = {}
+"""The objects of this process that snapshots refer to instead of containing them."""
+_cached = cached  # the snapshots of earlier releases name it
 
 
 class Identity(NamedTuple):
@@ -49,47 +55,75 @@ class Identity(NamedTuple):
 
     def source_hash(self, read: Read) -> str:
         """Hash the snapshot together with the current source of those modules."""
-        sources = [source_digest(name, file, read) for name in self.modules if (file := _editable_file(name))]
+        sources = [source_digest(name, file, read) for name in self.modules if (file := editable_file(name))]
         return hashlib.sha256("".join([self.digest, *sources]).encode()).hexdigest()
 
 
-def dump(plugin: object) -> tuple[str, bytes]:
-    """Return the hash and the file content of a snapshot of a plugin, or of a dict of several by name.
+class Snapshot(NamedTuple):
+    """A snapshot's hash and file content, and the types of its objects that no other process can get."""
 
-    Raises InputError if it cannot be pickled.
+    digest: str
+    content: bytes
+    local_types: tuple[str, ...] = ()
+
+
+class _Shared(NamedTuple):
+    """An object that cannot be copied. Another process finds its own by ``path``, which starts at a module."""
+
+    token: str
+    type_name: str
+    path: tuple[Any, ...] | None
+
+
+def dump(plugin: object, *, whole_modules: bool = False) -> Snapshot:
+    """Take the snapshot of a plugin, or of a dict of several by name.
+
+    With ``whole_modules`` it has all variables of their modules, as plugins that were named by their module expect.
+
+    Raises:
+        InputError: It cannot be pickled.
     """
+    plugins = plugin.values() if type(plugin) is dict else [plugin]
+    payload = io.BytesIO()
+    pickler = _Pickler(payload, _code_of(plugins), whole_modules)
     try:
-        try:
-            return _dump(plugin, packages=True)
-        except Exception:  # a package may hold what cannot be pickled; it is then identified by its files
-            return _dump(plugin, packages=False)
+        pickler.dump(plugin)
+        fingerprint = Fingerprint(pickler, pickler.shared)
+        with quiet_pickling():
+            digest = fingerprint.of(plugin).hex()
+        _unpickle(payload.getvalue(), PrivateCopy())
     except Exception as error:
         raise InputError(
             f"cannot be copied for its runs: {type(error).__name__}: {error}",
             where=", ".join(plugin) if type(plugin) is dict else getattr(plugin, "__name__", type(plugin).__name__),
-            hint="pass a class, and create files, locks and connections in its __init__, not in global variables",
+            hint="name the plugin by its file, FILE.py:Class, or pass isolate=False to ksched.evaluate",
         ) from error
+    content = pickle.dumps((_PYTHON, digest, tuple(sorted(fingerprint.modules)), payload.getvalue()))
+    unreachable = {shared.type_name for shared in pickler.shared.values() if shared.path is None}
+    return Snapshot(digest, content, tuple(sorted(unreachable - _NEW_LOCKS.keys())))
 
 
-def _dump(plugin: object, *, packages: bool) -> tuple[str, bytes]:
-    payload = io.BytesIO()
-    with _local_modules_by_value(packages):
-        pickler = _Pickler(payload)
-        pickler.dump(plugin)
-        fingerprint = _Fingerprint(pickler)
-        digest = fingerprint.of(plugin).hex()
-    if packages:
-        pickle.loads(payload.getvalue())
-    return digest, pickle.dumps((_PYTHON, digest, tuple(sorted(fingerprint.modules)), payload.getvalue()))
+def lend(plugin: object) -> Snapshot:
+    """Make a snapshot that is loaded as the caller's own objects, until :func:`take_back`. Its hash is always new."""
+    token = uuid.uuid4().hex
+    _held[token] = plugin
+    return Snapshot(token, pickle.dumps((_PYTHON, token, (), None)))
+
+
+def take_back(snapshot: Snapshot) -> None:
+    """End a loan."""
+    del _held[snapshot.digest]
 
 
 def load(path: Path, where: str | None, name: str = "") -> type:
     """Load a snapshot as a class, whose ``__snapshot__`` is its Identity. Raise InputError on failure."""
     try:
         path = path.resolve(strict=True)
-        if path not in _loaded or _loaded[path][1].is_spoiled():
-            _loaded[path] = _load(path)
-        classes = _loaded[path][0]
+        destination = active_copy() or _copy_outside_runs(path, path.stat().st_mtime_ns)
+        if str(path) not in destination.snapshots:
+            with destination.loading():
+                destination.snapshots[str(path)] = _load(path, destination)
+        classes = destination.snapshots[str(path)]
         return classes[""] if "" in classes else classes[name]
     except Exception as error:
         raise InputError(
@@ -99,34 +133,35 @@ def load(path: Path, where: str | None, name: str = "") -> type:
         ) from error
 
 
-_loaded: dict[Path, tuple[dict[str, type], LoadedCode]] = {}
+@functools.lru_cache(maxsize=1)
+def _copy_outside_runs(path: Path, modified_ns: int) -> PrivateCopy:
+    return PrivateCopy()
 
 
-def _load(path: Path) -> tuple[dict[str, type], LoadedCode]:
+def _load(path: Path, destination: PrivateCopy) -> dict[str, type]:
     python, digest, modules, payload = pickle.loads(path.read_bytes())
     if python != _PYTHON:
         raise ValueError(f"it needs Python {python}")
-    with silenced():
-        content = pickle.loads(payload)
+    is_lent = payload is None
+    if is_lent and (is_isolating() or digest not in _held):
+        raise ValueError("a run with isolate=False cannot be simulated again")
+    note_user_code()
+    content = _held[digest] if is_lent else _unpickle(payload, destination)
+    if destination.modules:
+        destination.watch()
     plugins = content if type(content) is dict else {"": content}
-    for module in modules:
-        if module in sys.modules:
-            imported_afresh(module)
-
-    def is_copied(module: str) -> bool:
-        return _by_value(module) or (module not in modules and _editable_file(module) is not None)
-
-    is_own = functools.cache(lambda module: module.partition(".")[0] != "ksched_plugins" and is_copied(module))
     classes = {}
     for name, plugin in plugins.items():
-        # What an instance has in common with its class or with other plugins must not be copied with it.
-        others = [type(plugin), *(other for other in plugins.values() if other is not plugin)]
-        shared = {} if isinstance(plugin, type) else LoadedCode(others, is_own).reached
-        classes[name] = _as_class(plugin, Identity(digest, modules), shared)
-    return classes, LoadedCode(plugins.values(), is_own)
+        common = {id(plugin): plugin}
+        if not is_lent and not isinstance(plugin, type):
+            # What an instance has in common with its class or with other plugins must not be copied with it.
+            others = [type(plugin), *(other for other in plugins.values() if other is not plugin)]
+            common = _reachable(others) | destination.shared
+        classes[name] = _as_class(plugin, Identity(digest, modules), common)
+    return classes
 
 
-def _as_class(plugin: Any, identity: Identity, shared: dict[int, object]) -> type:
+def _as_class(plugin: Any, identity: Identity, common: dict[int, object]) -> type:
     cls = plugin if isinstance(plugin, type) else type(plugin)
     members: dict[str, Any] = {
         "__snapshot__": identity,
@@ -136,156 +171,115 @@ def _as_class(plugin: Any, identity: Identity, shared: dict[int, object]) -> typ
     if plugin is cls:
         members["__new__"] = lambda _, *args, **kwargs: cls(*args, **kwargs)
         members["__signature__"] = inspect.signature(cls)
-    else:  # every run starts from its own copy of the instance, which has its arguments already
-        members["__new__"] = lambda _: copy.deepcopy(plugin, dict(shared))
+    else:  # each scheduler starts from its own copy of the instance, which has its arguments already
+        members["__new__"] = lambda _: _copy_instance(plugin, common)
         members |= {"Args": None, "name": getattr(plugin, "name", None)}
     return type(cls.__name__, (cls,), members)
 
 
-class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
-    def reducer_override(self, obj: Any) -> Any:
-        if isinstance(obj, CodeType):  # cloudpickle may drop the name of its file, which errors have to show
-            return marshal.loads, (marshal.dumps(obj),)
-        if isinstance(obj, functools.cached_property):
-            return functools.cached_property, (obj.func,), {"attrname": obj.attrname}
-        if isinstance(obj, _CACHED_FUNCTION) and _by_value(obj.__module__):
-            return _cached, (obj.__wrapped__, obj.cache_parameters())
-        reduced = super().reducer_override(obj)
-        if isinstance(obj, type) and reduced is not NotImplemented and len(reduced) > 2:
-            # Drop cloudpickle's tracking id. With it, loading in this process would overwrite the methods of the
-            # user's class with copies that no longer see the notebook's variables.
-            make, (*args, _, extra), *rest = reduced
-            return make, (*args, None, extra), *rest
-        return reduced
+def _copy_instance(plugin: object, common: dict[int, object]) -> object:
+    models = {key: loaded.model for key, loaded in loaded_models().items()}
+    with quiet_pickling():
+        return copy.deepcopy(plugin, common | models)
 
 
-def _cached(function: Any, parameters: dict[str, Any]) -> Any:
-    return functools.lru_cache(**parameters)(function)
+def _code_of(plugins: Iterable[object]) -> UserCode:
+    return UserCode(str(getattr(plugin, "__module__", "")).partition(".")[0] for plugin in plugins)
 
 
-def _by_value(module: str) -> bool:
-    return module == "__main__" or module not in sys.modules or module in cloudpickle.list_registry_pickle_by_value()
+def _reachable(plugins: list[object]) -> dict[int, object]:
+    """Return all that some plugins refer to, by ``id``."""
+    pickler = _Pickler(NOWHERE, _code_of(plugins), whole_modules=True)
+    pickler.dump(plugins)
+    return {key: obj for key, (_, obj) in pickler.memo.copy().items()}
 
 
-@contextmanager
-def _local_modules_by_value(packages: bool) -> Iterator[None]:
-    """Copy from the user's modules too: their files and their variables may have changed since they were imported."""
-    projects: dict[str, list[ModuleType]] = {}
-    for name, module in list(sys.modules.items()):
-        if type(module) is ModuleType and module.__name__ == name and not _by_value(name):
-            projects.setdefault(name.partition(".")[0], []).append(module)
-    projects.pop("ksched_plugins", None)
-    local = [
-        module
-        for modules in projects.values()
-        if all(map(_is_editable, modules)) and (packages or not any(hasattr(one, "__path__") for one in modules))
-        for module in modules
-    ]
-    for module in local:
-        cloudpickle.register_pickle_by_value(module)
-    try:
-        yield
-    finally:
-        for module in local:
-            cloudpickle.unregister_pickle_by_value(module)
+class _Pickler(CodePickler):
+    def __init__(self, file: Any, user_code: UserCode, whole_modules: bool) -> None:
+        self._models = loaded_models()
+        super().__init__(file, user_code, whole_modules=whole_modules)
+        self.shared: dict[int, _Shared] = {}
+        self._importable: dict[str, dict[str, Any]] = {}
 
+    def namespace(self, variables: dict[str, Any]) -> object:
+        if variables.get("__spec__") is not None and variables["__name__"] != "__main__":
+            self._importable[variables["__name__"]] = variables
+        return super().namespace(variables)
 
-def _is_editable(module: ModuleType) -> bool:
-    """Test for Python source of the user, or a folder of it without ``__init__.py``."""
-    if vars(module).get("__file__") is None and (folders := list(vars(module).get("__path__", ()))):
-        return not any(_LIBRARIES.intersection(Path(folder).parts) for folder in folders)
-    return _editable_file(module.__name__) is not None
+    def persistent_id(self, obj: Any) -> tuple[Any, ...] | None:
+        if type(obj) is _Shared:
+            return "shared", *obj
+        loaded = self._models.get(id(obj))
+        if loaded is None or obj is None or isinstance(obj, int):  # every None would look like the loader's
+            return None
+        return "model", loaded.loader, loaded.args, loaded.kwargs
 
+    def share(self, obj: object) -> Any:
+        token = f"{_PROCESS} {id(obj)}"
+        _held[token] = obj
+        self.shared[id(obj)] = _Shared(token, type(obj).__name__, self._path_to(obj))
+        return last, (self.shared[id(obj)],)
 
-def _editable_file(module: str) -> Path | None:
-    """Return the source file of a module of the user or of a shipped plugin; None for a library."""
-    top = module.partition(".")[0]
-    if top in sys.stdlib_module_names or top in ("ksched", "__main__"):
+    def _path_to(self, target: object) -> tuple[Any, ...] | None:
+        """Search the importable modules, breadth first, for the keys that lead to an object."""
+        level: list[tuple[tuple[Any, ...], object]] = [
+            ((name,), own_variables(variables)) for name, variables in self._importable.items()
+        ]
+        seen = set()
+        for _ in range(_DEEPEST_PATH):
+            deeper = []
+            for path, owner in level:
+                for key, value in _members(owner).items():
+                    if value is target:
+                        return *path, key
+                    if id(value) not in seen and not isinstance(value, ModuleType):
+                        seen.add(id(value))
+                        deeper.append(((*path, key), value))
+            level = deeper
         return None
-    with suppress(ImportError, ValueError):
-        file = Path(getattr(find_spec(module), "origin", None) or "")
-        installed = _LIBRARIES.intersection(file.parts)
-        if file.suffix == ".py" and (top == "ksched_plugins" or not installed):
-            return file
-    return None
 
 
-class _Fingerprint:
-    """Hashes what the pickler would write, without file names, line numbers, addresses and the order of sets."""
+def _members(owner: object) -> Mapping[Any, Any]:
+    if isinstance(owner, dict):
+        return owner
+    if isinstance(owner, FunctionType):
+        return dict(enumerate((owner.__defaults__, owner.__kwdefaults__, owner.__closure__)))
+    if isinstance(owner, list | tuple):
+        return dict(enumerate(owner))
+    if isinstance(owner, CellType):
+        return dict(enumerate(gc.get_referents(owner)))
+    return getattr(owner, "__dict__", {})
 
-    def __init__(self, pickler: _Pickler) -> None:
-        self.modules: set[str] = set()
-        self._pickler = pickler
-        self._seen: dict[int, tuple[object, bytes]] = {}
-        self._depth = 0
 
-    def of(self, value: Any) -> bytes:
-        kind = type(value)
-        if kind in (bytes, bytearray):
-            return hashlib.sha256(b"bytes" + value).digest()
-        if value is None or kind in (bool, int, float, complex, str):
-            return hashlib.sha256(ascii(value).encode()).digest()
-        if id(value) not in self._seen:
-            # A cycle is hashed as the depth it leads back to. Keeping the value keeps its id from being reused.
-            self._seen[id(value)] = value, self._depth.to_bytes(32)
-            self._depth += 1
-            parts = [self.of(part) for part in self._parts(value)]
-            self._depth -= 1
-            content = b"".join(sorted(parts) if kind in (set, frozenset) else parts)
-            self._seen[id(value)] = value, hashlib.sha256(kind.__name__.encode() + content).digest()
-        return self._seen[id(value)][1]
+class _Unpickler(pickle.Unpickler):
+    destination: PrivateCopy
 
-    def _parts(self, value: Any) -> list[Any]:
-        if type(value) in (list, tuple, set, frozenset):
-            return list(value)
-        if type(value) is dict:
-            return list(value.items())
-        if isinstance(value, CodeType):
-            arguments = value.co_argcount, value.co_kwonlyargcount, value.co_flags, value.co_varnames
-            return [value.co_code, value.co_exceptiontable, value.co_consts, value.co_names, arguments]
-        if isinstance(value, ModuleType):
-            if _by_value(value.__name__):
-                return [item for item in vars(value).items() if not item[0].startswith("__")]
-            return [self._imported(value.__name__)]
-        reduced = self._pickler.reducer_override(value)
-        if isinstance(value, type | FunctionType):
-            if reduced is NotImplemented or len(reduced) == 2:
-                return [self._imported(value.__module__), value.__qualname__]
-            return self._class_parts(value) if isinstance(value, type) else self._function_parts(value)
-        if reduced is NotImplemented:
-            reducer = self._pickler.dispatch_table.get(type(value))
-            reduced = reducer(value) if reducer else value.__reduce_ex__(4)
-        if isinstance(reduced, str):
-            return [self._imported(getattr(value, "__module__", None)), reduced]
-        return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
+    def persistent_load(self, key: tuple[Any, ...]) -> object:
+        if key[0] == "model":
+            _, loader, args, kwargs = key
+            return loader(*args, **kwargs)
+        obj = _find_shared(_Shared(*key[1:]))
+        self.destination.share(obj)
+        return obj
 
-    def _class_parts(self, cls: type) -> list[Any]:
-        members = {name: one for name, one in vars(cls).items() if not name.startswith(_DERIVED + _LAZY_ANNOTATIONS)}
-        return [cls.__name__, cls.__bases__, members, vars(cls).get("__pydantic_fields__")]
 
-    def _function_parts(self, function: FunctionType) -> list[Any]:
-        used = {}
-        instructions = (step for code in nested_code(function.__code__) for step in dis.get_instructions(code))
-        steps = [step for step in instructions if step.opname != "EXTENDED_ARG"]
-        for number, step in enumerate(steps):
-            if step.opname == "IMPORT_NAME":  # after its level and its names
-                level, names = (before.argval for before in steps[number - 2 : number])
-                self._imported_late("." * level + step.argval, function.__globals__.get("__package__"), names or ())
-            elif step.opname in ("LOAD_GLOBAL", "LOAD_NAME") and step.argval in function.__globals__:
-                used[step.argval] = function.__globals__[step.argval]
-        defaults = function.__defaults__, function.__kwdefaults__
-        return [function.__code__, defaults, function.__closure__, vars(function), used]
+def _find_shared(shared: _Shared) -> object:
+    if shared.token in _held:
+        return _held[shared.token]
+    if shared.type_name in _NEW_LOCKS:
+        return _NEW_LOCKS[shared.type_name]()
+    if shared.path is None:
+        raise ValueError(f"its {shared.type_name} exists only in the process that submitted it")
+    module, *keys = shared.path
+    obj: object = importlib.import_module(module)
+    for key in keys:
+        obj = _members(obj)[key]
+    return obj
 
-    def _imported_late(self, module: str, package: str | None, names: tuple[str, ...]) -> None:
-        """Note an import inside a function, and those of its names that are modules."""
-        with suppress(ImportError, ValueError):
-            module = resolve_name(module, package)
-            top = find_spec(module.partition(".")[0])
-            self._imported(module)
-            for name in names if top is not None and (top.origin is None or _editable_file(top.name)) else ():
-                self._imported(f"{module}.{name}")
 
-    def _imported(self, module: str | None) -> str | None:
-        if module and _editable_file(module):
-            self.modules.add(module)
-        return module
+def _unpickle(payload: bytes, destination: PrivateCopy) -> Any:
+    note_user_code(len(payload))
+    unpickler = _Unpickler(io.BytesIO(payload))
+    unpickler.destination = destination
+    with destination.loading():
+        return unpickle(unpickler, destination)
