@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from ksched.cli.options import DataFolder
 from ksched.cli.run import Jobs, exiting_on_interrupt
 from ksched.errors import InputError, short_path
+
+if TYPE_CHECKING:
+    from ksched.sizing import PoolCapacity
+
+_SCRIPT = "drain.sh"
 
 
 def capacity(
@@ -59,6 +64,17 @@ def capacity(
     survive: Annotated[
         str | None, typer.Option(metavar="node|zone", help="For a dump: require room for the worst such loss.")
     ] = None,
+    keep: Annotated[
+        list[str] | None, typer.Option(metavar="NAME", help="For a dump: a node or pool that must stay; repeatable.")
+    ] = None,
+    release: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME",
+            help="For a dump: a node or pool that may go despite a reason to stay, or a rule such as scratch-data; "
+            "repeatable.",
+        ),
+    ] = None,
 ) -> None:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
 
@@ -95,21 +111,40 @@ def capacity(
             jobs=jobs,
             drain=drain,
             survive=survive,
+            keep=keep or (),
+            release=release or (),
             **keys,
         )
     typer.echo(found)
     if isinstance(found, sizing.PoolCapacity):
-        tables = {"pools": found.pools, "nodes": found.node_actions, "pods": found.placements, "pending": found.pending}
-        with writing(folder):
-            folder.mkdir(parents=True, exist_ok=True)
-            for name, table in (tables | {"capacity": found.curve}).items():
-                (folder / f"{name}.csv").write_text(to_csv(table), encoding="utf-8")
-        typer.echo(f"\nThe nodes to remove or add, and each pod's node: {short_path(folder)}/nodes.csv and pods.csv")
+        _write_plan(found, folder)
         return
     with writing(folder):
         (folder / "capacity.csv").write_text(to_csv(found.curve), encoding="utf-8")
         (folder / "capacity.svg").write_text(found.plot().svg(), encoding="utf-8")
     typer.echo(f"\nThe curve: {short_path(folder)}/capacity.svg and .csv, beside the result directories.")
+
+
+def _write_plan(plan: PoolCapacity, folder: Path) -> None:
+    from ksched.common.files import replacing
+    from ksched.experiments.store import writing
+    from ksched.report.export.load_curves import to_csv
+    from ksched.sizing.drain_script import drain_script
+
+    tables = {"pools": plan.pools, "nodes": plan.node_actions, "pods": plan.placements, "pending": plan.pending}
+    files = {f"{name}.csv": to_csv(table) for name, table in (tables | {"capacity": plan.curve}).items()}
+    policy, answer = next(iter(plan.answers.items()))
+    if answer.drain_steps:
+        files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added))
+    with writing(folder):
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / _SCRIPT).unlink(missing_ok=True)  # that of an earlier plan must not be run
+    for name, text in files.items():
+        with replacing(folder / name, "cannot write") as file:
+            file.write_bytes(text.encode())
+    typer.echo(f"\nThe nodes to remove or add, and each pod's node: {short_path(folder)}/nodes.csv and pods.csv")
+    if answer.drain_steps:
+        typer.echo(f"The commands that drain them under {policy}, in order: {short_path(folder)}/{_SCRIPT}")
 
 
 def _policy(text: str) -> dict[str, Any]:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.objects import KubeObject, Node, PodSpec, allocatable_amounts
+from ksched.objects import KubeObject, Node, Pod, PodSpec, allocatable_amounts
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY, PODS
+from ksched.objects.wellknown import HOSTNAME_LABEL, OS_LABEL, ZONE_LABEL
 from ksched.runs.source import expected_pods
-from ksched.sizing.claims import Claims, RecordedDevices
+from ksched.sizing.budgets import Budgets
+from ksched.sizing.claims import DEVICES, Claims, RecordedDevices
 from ksched.tables import PodView, SpecInfo
 from ksched.traces import Trace
 from ksched.traces.edit.jobs import random_ranks
@@ -27,13 +30,17 @@ from ksched.traces.kubernetes.recorded import (
     recorded_objects,
     workload_titles,
 )
+from ksched.traces.kubernetes.staying import CONTROL_PLANE, Reason, StayRules
 from ksched.traces.nodes import cluster_nodes, node_objects, published_objects, there_at_start
-from ksched.traces.pools import NodePools, Row, is_control_plane
+from ksched.traces.pools import NodePools, Row, lasting_taints, pool_label
 from ksched.traces.replay import snapshot_pods
 from ksched.traces.trace import column, workload_rows
 
 Sizes = tuple[int, ...]
 """A number of nodes for each pool."""
+BUDGET = "budget"
+IMMOVABLE = "immovable"
+"""Reasons to stay that no option overrides, since the drain would not finish or a pod would find no node."""
 
 
 class Replica(NamedTuple):
@@ -60,7 +67,7 @@ class Pool:
     Attributes:
         nodes: The nodes that it has now.
         new_nodes: By zone, the row of a node that is added there.
-        is_fixed: Whether it keeps its size, as the control plane does.
+        is_fixed: Whether it must not grow, like a control plane beside workers.
         order: The nodes that it has at each size are the first of these.
         usable: How many of its present nodes are in that order.
         free: The most that any of its nodes offers of each resource, beside its DaemonSet pods.
@@ -69,16 +76,29 @@ class Pool:
     name: str
     nodes: list[Node]
     new_nodes: dict[str, Row]
-    is_fixed: bool
+    is_fixed: bool = False
     order: list[Node] = field(default_factory=list)
     usable: int = 0
     free: Counter[str] = field(default_factory=Counter)
 
+    @property
+    def has_devices(self) -> bool:
+        """Whether its nodes have GPUs or other devices."""
+        return any(name in GPU_RESOURCES or name.startswith(DEVICES) for name in +self.free)
+
 
 class SizedCluster:
-    """The pools, replicas and other objects of a snapshot. With ``drain``, replicas stay on the nodes that are kept."""
+    """The pools, replicas and other objects of a snapshot. ``keep`` and ``release`` are those of :class:`StayRules`.
 
-    def __init__(self, trace: Trace, *, drain: bool, max_pods: int) -> None:
+    Attributes:
+        reasons: Why each node stays that the current search may not remove.
+        settled: The uids of the replicas that stay on their node if it is kept; with ``drain``, all.
+        without_os: The workloads that select no operating system, although the cluster has several.
+    """
+
+    def __init__(
+        self, trace: Trace, *, drain: bool, max_pods: int, keep: Collection[str] = (), release: Collection[str] = ()
+    ) -> None:
         self.drain = drain
         self.expected = expected_pods(trace)
         self.objects: list[KubeObject] = [*recorded_objects(trace), *published_objects(trace)]
@@ -92,8 +112,44 @@ class SizedCluster:
         self._cordoned: set[str] = set()
         self._names = set(trace.nodes["name"].to_pylist())
         self.pools = self._pools()
-        self.replicas = self._replicas()
-        self.keep_first((), ())
+        self.present = {node.name: node for pool in self.pools for node in pool.nodes}
+        self.pool_of = {node.name: pool.name for pool in self.pools for node in pool.nodes}
+        self.without_os: set[str] = set()
+        pods = snapshot_pods(trace)
+        self.rules = StayRules(trace, list(self.present.values()), self.pool_of, pods, keep, release)
+        self.replicas = self._replicas(pods)
+        self.residents: dict[str, list[Replica]] = {name: [] for name in self.present}
+        for replica in self.replicas:
+            if replica.node is not None:
+                self.residents[replica.node].append(replica)
+        placed = {replica.pod.uid for replica in self.replicas if replica.node is not None}
+        self.budgets = Budgets(self.objects if drain else (), [replica.pod for replica in self.replicas], placed)
+        self._domain_keys = sorted(_domain_keys(self.replicas) - {HOSTNAME_LABEL, ZONE_LABEL})
+        self.reset()
+        self._fix_control_plane()
+
+    def reset(self) -> None:
+        """Forget what the search for another policy has decided."""
+        used = {number for replica in self.replicas for number in replica.pools}
+        idle = [node.name for number, pool in enumerate(self.pools) if number not in used for node in pool.nodes]
+        self.reasons = self.rules.reasons(idle)
+        staying = self.rules.staying_pods()
+        self.settled = {replica.pod.uid for replica in self.replicas if self.drain or replica.pod.key in staying}
+        for replica in self.replicas:
+            if replica.node is not None and (refusal := self.budgets.refusals.get(replica.pod.uid)):
+                self.reasons.setdefault(replica.node, Reason(BUDGET, refusal))
+        self.order_nodes(())
+
+    def _fix_control_plane(self) -> None:
+        """Let the control plane grow only if it is all that the cluster has, and takes any pod."""
+        servers = {name for name, reason in self.reasons.items() if reason.rule == CONTROL_PLANE}
+        for pool in self.pools:
+            is_set_aside = len(servers) < len(self.present) or bool(lasting_taints(pool.nodes[0]))
+            pool.is_fixed = is_set_aside and all(node.name in servers for node in pool.nodes)
+
+    def is_pinned(self, replica: Replica) -> bool:
+        """Return whether a replica stays on its node in every trial."""
+        return replica.pod.uid in self.settled and replica.node in self.reasons
 
     def _pools(self) -> list[Pool]:
         trace, found = self._trace, NodePools(self._trace.tables())
@@ -109,8 +165,7 @@ class SizedCluster:
         pools = []
         for number, zones in members.items():
             own = [nodes[position] for position in sorted(chain.from_iterable(zones.values()))]
-            is_fixed = is_control_plane(found.rows[rows[next(iter(zones.values()))[0]]])
-            pool = Pool(found.names[number], own, {z: found.new_node(rows[at]) for z, at in zones.items()}, is_fixed)
+            pool = Pool(found.names[number], own, {z: found.new_node(rows[at]) for z, at in zones.items()})
             for node in own:
                 pool.free |= self.free(node)
             pools.append(pool)
@@ -132,7 +187,7 @@ class SizedCluster:
             free.subtract({**pod.requests, PODS: 1})
         return free
 
-    def _replicas(self) -> list[Replica]:
+    def _replicas(self, pods: Sequence[tuple[int, Pod]]) -> list[Replica]:
         trace = self._trace
         titles, workloads, placed = workload_titles(trace), workload_rows(trace), trace.pods["node_id"].to_pylist()
         names = dict(zip(trace.nodes["node_id"].to_pylist(), trace.nodes["name"].to_pylist(), strict=True))
@@ -140,7 +195,12 @@ class SizedCluster:
         eligible: dict[SpecInfo, tuple[int, ...]] = {}
         admitted: dict[str, list[int]] = {}
         replicas = []
-        for row, pod in snapshot_pods(trace):
+        systems = {name: node.metadata.labels.get(OS_LABEL) for name, node in self.present.items()}
+        is_mixed = len(set(systems.values()) - {None}) > 1
+        staying = self.rules.staying_pods()
+        for row, pod in pods:
+            if is_mixed:
+                pod = self._on_its_system(pod, systems.get(names.get(placed[row], "")), titles[workloads[row]])
             claims: Claims = ()
             if pod.spec.resource_claims:
                 pod, claims = self._devices.claims_for(pod, origins_of(trace).metadata(row).get("allocations", {}))
@@ -152,10 +212,20 @@ class SizedCluster:
                 asked = Counter({**view.requests, **devices, PODS: 1})
                 eligible[view.info] = tuple(at for at in admitted[key] if asked <= self.pools[at].free)
             pools, node = eligible[view.info], node if node in pool_of else None
-            if self.drain and node is not None:
+            if node is not None and (self.drain or pod.key in staying):
                 pools = tuple(sorted({*pools, pool_of[node]}))
             replicas.append(Replica(view, titles[workloads[row]], node, pools, claims, devices))
         return replicas
+
+    def _on_its_system(self, pod: Pod, system: str | None, workload: str) -> Pod:
+        """Keep a pod on the only operating system that its images are known to run on."""
+        if system is None or OS_LABEL in pod.spec.node_selector:
+            return pod
+        foreign = (pool for pool in self.pools if pool.nodes[0].metadata.labels.get(OS_LABEL, system) != system)
+        if not any(_admits(pool, pod.spec) for pool in foreign):
+            return pod
+        self.without_os.add(workload)
+        return pod.replaced(spec=pod.spec.replaced(node_selector=pod.spec.node_selector | {OS_LABEL: system}))
 
     def shuffled(self, replicas: Sequence[Replica], seed: int) -> list[Replica]:
         """Let the workloads arrive in a random order. Those on nodes that pods name keep their lead."""
@@ -163,34 +233,70 @@ class SizedCluster:
         ranks = dict(zip(names, random_ranks(len(names), seed).tolist(), strict=True))
         return sorted(replicas, key=lambda one: -1 if one.node in self._tied else ranks[one.workload])
 
-    def keep_first(self, required: Iterable[str], preferred: Iterable[str]) -> None:
-        """Order each pool's nodes: these and those that pods name, then one of each zone in turn, the fullest first."""
+    def order_nodes(self, preferred: Iterable[str]) -> None:
+        """Order each pool's nodes: those that stay, then these and those that pods name, then each zone in turn.
+
+        A cordoned node is left out unless it has to stay.
+        """
         load, zone_load = defaultdict[str, float](float), defaultdict[str, float](float)
         for replica in self.replicas:
             if replica.node is not None and replica.pools:
                 free = self.pools[replica.pools[0]].free
                 share = max(replica.requests.get(name, 0) / max(free[name], 1) for name in (CPU, MEMORY, PODS))
-                load[replica.node] += share
+                load[replica.node] += share * (replica.pod.uid in self.settled)
                 if replica.pod.info.volumes or replica.pod.spec.required_nodes or replica.pod.spec.node_selector:
                     zone_load[self.zone_of[replica.node]] += share
-        rank = dict.fromkeys([*self._tied, *preferred], 1) | dict.fromkeys(required, 0)
+        rank = dict.fromkeys({*self._tied, *preferred} - self._cordoned, 1) | dict.fromkeys(self.reasons, 0)
         for pool in self.pools:
-            pool.new_nodes = dict(sorted(pool.new_nodes.items(), key=lambda item: -zone_load[item[0]]))
-            fullest = sorted(pool.nodes, key=lambda node: (rank.get(node.name, 2), -load[node.name] * self.drain))
-            first = [node for node in fullest if node.name in rank or pool.is_fixed]
-            others = [node for node in fullest if node.name not in rank and not pool.is_fixed]
-            pool.order = self._balanced(first, [node for node in others if node.name not in self._cordoned], pool)
-            pool.order += [node for node in others if node.name in self._cordoned and self.drain]
+            zones = sorted(pool.new_nodes, key=lambda zone: (-zone_load[zone], zone))
+            pool.new_nodes = {zone: pool.new_nodes[zone] for zone in zones}
+            fullest = sorted((node.name for node in pool.nodes), key=lambda name: (rank.get(name, 2), -load[name]))
+            first = [name for name in fullest if name in rank]
+            others = [name for name in fullest if name not in rank and name not in self._cordoned]
+            others = in_turn(others, self._domain, first)
+            others.sort(key=lambda name: zones.index(self.zone_of[name]))
+            pool.order = [self.present[name] for name in first + in_turn(others, self.zone_of.__getitem__, first)]
             pool.usable = len(pool.order)
 
-    def _balanced(self, first: list[Node], others: Sequence[Node], pool: Pool) -> list[Node]:
-        """Append the other nodes, each time from the zone that has the fewest so far."""
-        turns, places = Counter(self.zone_of[node.name] for node in first), {}
-        for node in others:
-            zone = self.zone_of[node.name]
-            turns[zone] += 1
-            places[node.name] = turns[zone], list(pool.new_nodes).index(zone)
-        return first + sorted(others, key=lambda node: places[node.name])
+    def _domain(self, name: str) -> Hashable:
+        """Return a node's rack, or whatever else pods have to spread over."""
+        return tuple(self.present[name].metadata.labels.get(key) for key in self._domain_keys)
+
+    def choose(self, names: set[str]) -> Sizes:
+        """Put these nodes first in their pools, and return the sizes that select them."""
+        for pool in self.pools:
+            pool.order.sort(key=lambda node: node.name not in names)
+        return tuple(sum(node.name in names for node in pool.order) for pool in self.pools)
+
+    def families(self, group: Iterable[int]) -> list[list[int]]:
+        """Group the pools that share their zones: the instance types of one pool, or equal pools of one zone each."""
+        by_label: defaultdict[Hashable, list[int]] = defaultdict(list)
+        by_size: defaultdict[Hashable, list[int]] = defaultdict(list)
+        for number in group:
+            pool = self.pools[number]
+            purpose = (repr(lasting_taints(pool.nodes[0])), pool.has_devices)
+            by_label[pool_label(pool.nodes[0].metadata.labels), purpose].append(number)
+            if len(pool.new_nodes) == 1 and not pool.is_fixed:
+                by_size[allocatable_amounts(pool.nodes[0].status)[CPU], purpose].append(number)
+        families = [family for family in by_label.values() if len(family) > 1]
+        taken = set(chain.from_iterable(families))
+        families += [[number for number in family if number not in taken] for family in by_size.values()]
+        return [family for family in families if len(family) > 1]
+
+    def leaving(self, kept: Sequence[Node]) -> list[str]:
+        """List the nodes that go without a new one in their pool, those first that are best to keep after all."""
+        names = {node.name for node in kept}
+        leaving = []
+        for pool in sorted(self.pools, key=lambda pool: pool.has_devices):
+            if not any(node.name in names and node.name not in self.present for node in pool.order):
+                gone = (node.name for node in pool.nodes if node.name not in names)
+                leaving += sorted(gone, key=lambda name: -len(self.residents[name]))
+        return leaving
+
+    def removal_order(self, kept: Iterable[Node]) -> list[Node]:
+        """List the nodes that go, the emptiest first: an empty one that is still listed blocks a hard spread."""
+        names = self.present.keys() - {node.name for node in kept}
+        return [self.present[name] for name in sorted(names, key=lambda name: (len(self.residents[name]), name))]
 
     def nodes(self, sizes: Sizes) -> list[Node]:
         """List the nodes that the pools have at these sizes. New ones go to the zones that have the fewest."""
@@ -200,6 +306,7 @@ class SizedCluster:
                 zone = min(pool.new_nodes, key=counts.__getitem__)
                 counts[zone] += 1
                 pool.order.append(self._new_node(pool.new_nodes[zone], zone))
+                self.pool_of[pool.order[-1].name] = pool.name
         kept = {node.name: node for pool, size in zip(self.pools, sizes, strict=True) for node in pool.order[:size]}
         return [kept[name] for name in self.zone_of if name in kept]
 
@@ -214,9 +321,27 @@ class SizedCluster:
         return node
 
 
+def in_turn(names: Sequence[str], domain_of: Callable[[str], Hashable], earlier: Iterable[str]) -> list[str]:
+    """Order nodes so that each comes from the domain that has the fewest so far, counting ``earlier`` ones."""
+    counts = Counter(map(domain_of, earlier))
+    turns = {}
+    for name in names:
+        counts[domain_of(name)] += 1
+        turns[name] = counts[domain_of(name)]
+    return sorted(names, key=turns.__getitem__)
+
+
+def _domain_keys(replicas: Iterable[Replica]) -> set[str]:
+    """Collect the topology keys of required anti-affinity and of spread constraints."""
+    keys = set()
+    for spec in {id(replica.pod.spec): replica.pod.spec for replica in replicas}.values():
+        keys |= {rule.topology_key or "" for rule in spec.topology_spread_constraints}
+        if spec.affinity and (rules := spec.affinity.pod_anti_affinity):
+            keys |= {term.topology_key or "" for term in rules.required_during_scheduling_ignored_during_execution}
+    return keys
+
+
 def _admits(pool: Pool, spec: PodSpec) -> bool:
     """Return whether a pool's labels and taints allow a pod on any of its nodes, apart from their state."""
-    taints = [taint for taint in pool.nodes[0].spec.taints if all(taint in node.spec.taints for node in pool.nodes)]
-    lasting = [taint for taint in taints if not (taint.key or "").startswith("node.kubernetes.io/")]
-    is_tolerated = find_untolerated(lasting, spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
+    is_tolerated = find_untolerated(lasting_taints(pool.nodes[0]), spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
     return is_tolerated and any(map(spec.selects, pool.nodes))

@@ -1,4 +1,4 @@
-"""What keeps a pool from shrinking: lower bounds that hold for any policy, budgets, and the reasons of pending pods."""
+"""What keeps a pool from shrinking: lower bounds that hold for any policy, and the reasons of pending pods."""
 
 from __future__ import annotations
 
@@ -7,13 +7,11 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ksched.cluster.controllers.lifecycle.disruption import desired_healthy
 from ksched.common.nouns import count
 from ksched.objects import LabelSelectorMatcher
-from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.sizing.cluster import Replica
 from ksched.sizing.packing import Pending
 
 _RESOURCES = {"cpu": "CPU", "pods": "pod slots", **dict.fromkeys(GPU_RESOURCES, "GPUs")}
@@ -79,7 +77,10 @@ def obstacle(pending: Sequence[Pending]) -> str:
     # A filter only sees the nodes that earlier ones have passed, so a late one matters however few it rejects.
     causes = [_cause(one.plugin, one.reason) for one in own if 4 * one.nodes >= most or one.plugin != own[0].plugin]
     what = " and ".join(list(dict.fromkeys(causes))[:2]) or "no node"
-    return f"{what}, for {first.replica.workload}" + (f", if {first.loss} is lost" if first.loss else "")
+    text = f"{what}, for {first.replica.workload}"
+    if first.blocked_drain:
+        return f"{text}, whose budget would then block the drain"
+    return f"{text}, if {first.loss} is lost" if first.loss else text
 
 
 def _cause(plugin: str, reason: str) -> str:
@@ -100,30 +101,3 @@ def _cause(plugin: str, reason: str) -> str:
     if "PersistentVolume's node affinity" in reason or "volume node affinity" in reason:
         return "volume location"
     return known.get(plugin, f"{plugin} ({reason})")
-
-
-def blocked_by_budgets(cluster: SizedCluster) -> dict[str, str]:
-    """Find the nodes with a pod that the eviction API refuses to evict, and name the reason.
-
-    A drain can wait for each replacement to become ready, so a budget that allows one disruption blocks nothing.
-    """
-    by_namespace = defaultdict(list)
-    for replica in cluster.replicas:
-        by_namespace[replica.pod.namespace].append(replica)
-    blocked: dict[str, str] = {}
-    covered: dict[str, str] = {}
-    for budget in cluster.objects:
-        if not isinstance(budget, PodDisruptionBudget) or budget.spec.selector is None:
-            continue
-        matcher = LabelSelectorMatcher(budget.spec.selector)
-        selected = [replica for replica in by_namespace[budget.namespace] if matcher.matches(replica.pod.labels)]
-        running = [replica for replica in selected if replica.node is not None]
-        allowed = budget.status.disruptions_allowed
-        allowed = len(running) - desired_healthy(budget, len(selected)) if allowed is None else allowed
-        for replica in running:
-            assert replica.node is not None
-            if allowed < 1:
-                blocked.setdefault(replica.node, f"the disruption budget {budget.key}, which allows no eviction")
-            elif (other := covered.setdefault(replica.pod.uid, budget.key)) != budget.key:
-                blocked.setdefault(replica.node, f"the disruption budgets {other} and {budget.key}, which overlap")
-    return blocked

@@ -21,8 +21,10 @@ from ksched.objects.resources import PODS
 from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.sizing.claims import ClaimLedger
 from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.traces.nodes import CORDON_TAINT
 
 _UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
+_UNSCHEDULABLE = Taint(key=CORDON_TAINT, effect=NO_SCHEDULE)
 
 
 class Pending(NamedTuple):
@@ -31,6 +33,8 @@ class Pending(NamedTuple):
     replica: Replica
     rejections: tuple[Rejection, ...]
     loss: str | None = None
+    blocked_drain: bool = False
+    """Whether its budget refused further evictions while it had no node."""
 
 
 def needs_queue(profile: Profile) -> str | None:
@@ -41,7 +45,8 @@ def needs_queue(profile: Profile) -> str | None:
 class Packing:
     """The placement of some replicas on some nodes. It equals that of a replay in mode snapshot, without preemption.
 
-    ``pending`` are the replicas that found no node.
+    Settled replicas stay where they are. In a drain, the other nodes are cordoned, and then emptied and deleted one
+    by one. ``pending`` are the replicas that found no node.
     """
 
     def __init__(
@@ -55,7 +60,8 @@ class Packing:
     ) -> None:
         self._cluster, self._nodes = cluster, nodes
         self._table = table = node_table(profile.features)
-        for node in nodes:
+        leaving = cluster.removal_order(nodes) if cluster.drain else []
+        for node in (*nodes, *map(_cordoned, leaving)):
             table.add_node(node)
             for pod in cluster.daemon_pods[node.name]:
                 table.add_pod(pod, node.name)
@@ -73,11 +79,39 @@ class Packing:
         self._reserved: dict[str, Cycle] = {}
         claims = {replica.pod.uid: replica.claims for replica in replicas if replica.claims}
         self._claims = ClaimLedger(self._framework, claims)
-        for replica in replicas if cluster.drain else ():
-            if replica.node in table.index:
+        for replica in replicas:
+            if replica.pod.uid in cluster.settled and replica.node in table.index:
                 table.add_pod(replica.pod, replica.node)
                 self._claims.hold(replica.claims)
         self.pending = self._place([replica for replica in replicas if table.node_of(replica.pod.uid) is None])
+        if leaving:
+            stranded = [pending for node in leaving for pending in self._drain(node.name)]
+            self.pending = stranded + self._place([pending.replica for pending in self.pending])
+
+    def _drain(self, node: str) -> list[Pending]:
+        """Evict a node's replicas within their budgets, place the replacements, and delete the node."""
+        table = self._table
+        left = [placed.pod.uid for placed in table.pods_on(node) if placed.pod.uid in self._replicas]
+        pending: list[Pending] = []
+        while evictable := self._cluster.budgets.evictable(left, (one.replica.pod.uid for one in pending)):
+            evicted = [self._evict(uid) for uid in left if uid in evictable]
+            left = [uid for uid in left if uid not in evictable]
+            pending = self._place([*(one.replica for one in pending), *evicted])
+        # A real drain would hang here if any are left. The trial goes on, to see how much else is missing.
+        for uid in left:
+            self._evict(uid)
+        for placed in list(table.pods_on(node)):
+            table.remove_pod(placed.pod.uid)
+        table.remove_node(node)
+        if left:
+            return [one._replace(blocked_drain=True) for one in pending]
+        return self._place([one.replica for one in pending])
+
+    def _evict(self, uid: str) -> Replica:
+        replica = self._replicas[uid]
+        self._table.remove_pod(uid)
+        self._claims.release(replica.pod)
+        return replica
 
     def placement(self) -> dict[str, str]:
         """Return the node of each pod that has one, including those of DaemonSets, by "namespace/name"."""
@@ -131,7 +165,7 @@ class Packing:
             if are_deleted:
                 table.remove_node(node.name)
             else:
-                table.update_node(_unreachable(node))
+                table.update_node(_closed(node, _UNREACHABLE))
         released = [self._claims.release(replica.pod) for replica in displaced]
         pending = self._place(displaced)
         for pod in (replica.pod for replica in displaced):
@@ -148,7 +182,13 @@ class Packing:
         return pending
 
 
-def _unreachable(node: Node) -> Node:
-    """Return a node as it is after a failure: still listed, so that it counts for spreading, and of no use."""
+def _cordoned(node: Node) -> Node:
+    """Return a node as it is during its drain. It takes no pod, not even one that tolerates the cordon."""
+    closed = _closed(node, _UNSCHEDULABLE)
+    return closed.replaced(spec=closed.spec.replaced(unschedulable=True))
+
+
+def _closed(node: Node, taint: Taint) -> Node:
+    """Return a node that is still listed, so that it counts for spreading, and of no use."""
     status = node.status.replaced(allocatable={**node.status.allocatable, PODS: Quantity(0)})
-    return node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, _UNREACHABLE)), status=status)
+    return node.replaced(spec=node.spec.replaced(taints=(*node.spec.taints, taint)), status=status)

@@ -13,6 +13,7 @@ from ksched.common.nouns import count
 from ksched.objects import Node
 from ksched.sizing.limits import named
 from ksched.sizing.result import Answer, Capacity
+from ksched.traces.kubernetes.staying import CONTROL_PLANE, KEPT, RULES, Reason
 
 _MOST_REASONS = 5
 
@@ -40,6 +41,10 @@ class PoolAnswer(Answer):
         placement: The node of each pod, by "namespace/name".
         unplaceable: The pods that find no node at any size, with the reason.
         unsaved: The pods that find no node after some loss at any size, with the reason.
+        reasons: The nodes that stay whatever the other pods need, each with its ``rule`` and a ``text``.
+        added: The pool of each node that has to be added.
+        afresh: If pods were left in place to avoid new nodes, the size that scheduling them all afresh takes.
+        drain_steps: For a drain, the nodes to remove in their order, each with its flags for ``kubectl drain``.
     """
 
     pools: Mapping[str, PoolSize] = field(default_factory=dict)
@@ -49,6 +54,10 @@ class PoolAnswer(Answer):
     placement: Mapping[str, str] = field(default_factory=dict, repr=False)
     unplaceable: Mapping[str, str] = field(default_factory=dict)
     unsaved: Mapping[str, str] = field(default_factory=dict)
+    reasons: Mapping[str, Reason] = field(default_factory=dict, repr=False)
+    added: Mapping[str, str] = field(default_factory=dict, repr=False)
+    afresh: int | None = None
+    drain_steps: Mapping[str, tuple[str, ...]] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, repr=False)
@@ -60,6 +69,7 @@ class PoolCapacity(Capacity):
         drain: Whether pods stay on the nodes that are kept.
         survive: "node" or "zone" if there is room for the worst such loss.
         warnings: What could make the answers wrong.
+        pending_now: The number of replicas that have no node in the snapshot.
     """
 
     answers: Mapping[str, PoolAnswer]
@@ -67,6 +77,7 @@ class PoolCapacity(Capacity):
     drain: bool = False
     survive: str | None = None
     warnings: tuple[str, ...] = ()
+    pending_now: int = 0
 
     @property
     def pools(self) -> pd.DataFrame:
@@ -78,13 +89,26 @@ class PoolCapacity(Capacity):
 
     @property
     def node_actions(self) -> pd.DataFrame:
-        """A row per policy and node, whose ``action`` is keep, remove or add."""
-        rows = []
+        """A row per policy and node, whose ``action`` is keep, remove or add.
+
+        ``reason`` says why a node is kept, and ``rule`` names a reason other than the pods' need for it. In a drain,
+        ``step`` numbers the nodes to remove.
+        """
+        rows: list[tuple[object, ...]] = []
         for policy, answer in self.answers.items():
             kept = dict.fromkeys(node.name for node in answer.nodes)
-            rows += [(policy, name, "keep" if name in kept else "remove") for name in self.present]
-            rows += [(policy, name, "add") for name in kept if name not in self.present]
-        return pd.DataFrame(rows, columns=["policy", "node", "action"])
+            steps = {name: step for step, name in enumerate(answer.drain_steps, 1)}
+            for name, pool in self.present.items():
+                if name in kept:
+                    reason = answer.reasons.get(name, Reason("", answer.pools[pool].limit))
+                    rows.append((policy, name, "keep", pool, reason.text, reason.rule, None))
+                else:
+                    rows.append((policy, name, "remove", pool, "", "", steps.get(name)))
+            rows += [
+                (policy, name, "add", pool, answer.pools[pool].limit, "", None) for name, pool in answer.added.items()
+            ]
+        columns = ["policy", "node", "action", "pool", "reason", "rule", "step"]
+        return pd.DataFrame(rows, columns=columns).astype({"step": "Int64"})
 
     @property
     def placements(self) -> pd.DataFrame:
@@ -96,15 +120,19 @@ class PoolCapacity(Capacity):
         how = "only the pods of removed nodes move" if self.drain else "all pods are scheduled afresh"
         loss = f", also after the loss of any {self.survive}" if self.survive else ""
         lines = [f"Fewest nodes on which every replica runs{loss} ({how})"]
+        if self.pending_now:
+            lines.append(f"Today, there is no node for {count(self.pending_now, 'replica', ',')}.")
+        else:
+            lines.append(f"Today, every replica runs on the present {count(len(self.present), 'node', ',')}.")
         for policy, answer in self.answers.items():
-            lines += ["", *self._lines(policy, answer)]
+            # A sentence that holds for an earlier policy too is not repeated.
+            own = [line for line in self._lines(policy, answer) if not (line.startswith("  Node ") and line in lines)]
+            lines += ["", *own]
         lines += [*[""] * bool(self.warnings), *(f"! {text}" for text in self.warnings)]
         return printable("\n".join(lines))
 
     def _lines(self, policy: str, answer: PoolAnswer) -> Iterator[str]:
         size = f"{count(len(answer.nodes), 'node', ',')} instead of {len(self.present):,}"
-        if answer.unsaved:
-            size += f", without saving {count(len(answer.unsaved), 'pod', ',')}"
         if answer.unplaceable:
             size = f"no size is enough for {count(len(answer.unplaceable), 'pod', ',')}; the others need {size}"
         yield f"{policy}: {size} (lower bound {answer.lower_bound:,})"
@@ -114,13 +142,17 @@ class PoolCapacity(Capacity):
         for name, *numbers, limit in rows:
             cells = (cell.rjust(width) for cell, width in zip(numbers, widths[1:], strict=False))
             yield "  ".join(["", name.ljust(widths[0]), *cells, limit]).rstrip()
+        yield from (f"  {sentence}" for sentence in self._explanations(answer))
         if answer.in_any_order is None:
             yield "  If pods arrive in another order, some may stay pending at any size."
         elif more := [
             f"{size:,} in {name}" for name, size in answer.in_any_order.items() if size > answer.pools[name].needed
         ]:
-            yield f"  If pods arrive in another order than by age, that may not do; plan for {', '.join(more)}."
-        for title, pods in (("No node at any size", answer.unplaceable), ("No size can save", answer.unsaved)):
+            yield f"  If pods arrive in another order than by age, you may need {', '.join(more)}."
+        for title, pods in (
+            ("No node at any size", answer.unplaceable),
+            (f"Cannot survive the loss of a {self.survive} at any size", answer.unsaved),
+        ):
             by_reason: dict[str, list[str]] = {}
             for pod, reason in pods.items():
                 by_reason.setdefault(reason, []).append(pod)
@@ -128,6 +160,24 @@ class PoolCapacity(Capacity):
                 yield f"  {title}: {named(names, 1)} ({reason})"
             if others := sum(map(len, list(by_reason.values())[_MOST_REASONS:])):
                 yield f"  {title}: {count(others, 'other pod', ',')}, listed in pending.csv"
+
+    def _explanations(self, answer: PoolAnswer) -> Iterator[str]:
+        if answer.afresh is not None:
+            yield (
+                f"Running pods stay in place. Scheduled afresh by age they would take {answer.afresh:,} nodes, which "
+                "is a fact about that order, not a need."
+            )
+        if emptied := [name for name, pool in answer.pools.items() if not pool.needed]:
+            yield f"The plan empties {named(emptied)}. If work that is not running now needs a pool, use --keep POOL."
+        by_rule: dict[str, list[str]] = {}
+        for node, reason in sorted(answer.reasons.items()):
+            if reason.rule not in (CONTROL_PLANE, KEPT):
+                by_rule.setdefault(reason.rule, []).append(node)
+        for rule, (first, *others) in by_rule.items():
+            sentence = f"Node {first} stays: {answer.reasons[first].text}"
+            if others:
+                sentence += f". The same rule keeps {len(others):,} more"
+            yield f"{sentence} (--release {rule})." if rule in RULES else f"{sentence}."
 
     @property
     def pending(self) -> pd.DataFrame:

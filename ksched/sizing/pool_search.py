@@ -2,24 +2,25 @@
 
 Pools that share no replica form separate groups, which are searched in the same trials. A search starts at the lower
 bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed. Since
-it also depends on the order in which pods arrive, it is then checked in other orders.
+it also depends on the order in which pods arrive, it is then checked in other orders. A drain must hold in those
+too, because its evictions race. Whenever a plan shows that some node or pod has to stay, the search starts again.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Container, Generator, Sequence
 from typing import NamedTuple
 
 from ksched.common import limits
 from ksched.objects import Node
-from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY
-from ksched.sizing.claims import DEVICES
-from ksched.sizing.cluster import Replica, SizedCluster, Sizes
-from ksched.sizing.limits import Bound, blocked_by_budgets, lower_bound, obstacle
+from ksched.sizing.cluster import IMMOVABLE, Replica, SizedCluster, Sizes
+from ksched.sizing.limits import Bound, lower_bound, obstacle
 from ksched.sizing.packing import Packing, Pending
+from ksched.sizing.plan_checks import balanced_over_zones, without_empty_nodes
+from ksched.traces.kubernetes.staying import Reason
 
 Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
 """Places replicas on nodes, with a seed for ties."""
@@ -40,6 +41,10 @@ class PoolSizes(NamedTuple):
     placement: dict[str, str]
     in_any_order: Sizes | None
     """Sizes that were also enough in the other orders of arrival; None if none were found."""
+    nodes: list[Node]
+    reasons: dict[str, Reason]
+    afresh: int | None = None
+    """The larger size that scheduling all pods in the order of their age takes, if pods were left in place instead."""
 
 
 class _TooLarge(Exception):
@@ -72,10 +77,12 @@ class PoolSearch:
         self._cluster, self._pools, self._pack = cluster, cluster.pools, pack
         self._seeds, self._survive, self._progress = seeds, survive, progress
         self._replicas = list(cluster.replicas)
-        self._kept = [Bound(len(pool.nodes) * pool.is_fixed, "the control plane") for pool in self._pools]
+        if cluster.drain:
+            self._seeds = (*seeds, *OTHER_ORDERS)
+        self._hard_to_drain: set[str] = set()
         self._exempt: set[tuple[str, int]] = set()
-        self._results: dict[tuple[Sizes, int], list[Pending]] = {}
-        self._placements: dict[Sizes, dict[str, str]] = {}
+        self._results: dict[tuple[frozenset[str], int], list[Pending]] = {}
+        self._placements: dict[frozenset[str], dict[str, str]] = {}
         self._failed: dict[tuple[Group, Sizes], list[Pending]] = {}
         self._largest = [0] * len(self._pools)
         self._is_one_group = False
@@ -83,10 +90,56 @@ class PoolSearch:
         """The seed that failed last, which is tried first."""
 
     def run(self) -> PoolSizes:
-        """Search, and set aside the replicas that no size helps whenever some seem to be left."""
-        if self._cluster.drain:
-            self._keep_undrainable()
+        """Find the sizes. A cluster is not told to grow for pods that it runs today."""
+        cluster = self._cluster
+        cluster.reset()
+        if cluster.drain:
+            running = [replica for replica in self._replicas if replica.node is not None]
+            today = self._pack(list(cluster.present.values()), running, self._seeds[0])
+            self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")}
+        plan = self._plan()
+        grown = {number for number, pool in enumerate(self._pools) if plan.sizes[number] > pool.usable}
+        if not grown or cluster.drain or self._survive:
+            return plan
+        affected = [self._pools[member] for number in grown for member in self._group_of[number]]
+        residents = {
+            replica.pod.uid for pool in affected for node in pool.nodes for replica in cluster.residents[node.name]
+        }
+        if residents <= cluster.settled:
+            return plan
+        earlier = list(self.unplaceable), self.trials
+        cluster.settled |= residents
+        in_place = self._plan()
+        if self._added(in_place) < self._added(plan) and self.unplaceable == earlier[0]:
+            return in_place._replace(afresh=len(plan.nodes))
+        self.unplaceable, self.trials = earlier
+        return plan
+
+    def _added(self, plan: PoolSizes) -> int:
+        return sum(node.name not in self._cluster.present for node in plan.nodes)
+
+    def _plan(self) -> PoolSizes:
+        """Search until a plan leaves every DaemonSet a host."""
+        cluster = self._cluster
+        while True:
+            self._restart()
+            plan = self._search_and_set_aside()
+            reasons = cluster.rules.reasons(cluster.leaving(plan.nodes))
+            if reasons.keys() <= cluster.reasons.keys():
+                return plan
+            cluster.reasons = reasons | cluster.reasons
+
+    def _restart(self) -> None:
+        """Forget all trials, after a change of the nodes that stay or of the replicas that are sized."""
+        self._cluster.order_nodes(self._hard_to_drain)
+        self._results = {}
+        self._failed = {}
+        self.trials = {}
+        self._largest = [0] * len(self._pools)
         self._prepare()
+
+    def _search_and_set_aside(self) -> PoolSizes:
+        """Search, and set aside the replicas that no size helps whenever some seem to be left."""
         if any(not replica.pools for replica in self._replicas) or self._survive:
             self._set_aside(self._seeds[0])
         had_room = False
@@ -99,24 +152,15 @@ class PoolSearch:
                     self._is_one_group, had_room = had_room, True
                 self._prepare()
 
-    def _keep_undrainable(self) -> None:
-        """Keep the nodes that budgets protect, and put those next whose pods fit nowhere else as the cluster is."""
-        blocked, nodes = blocked_by_budgets(self._cluster), [node for pool in self._pools for node in pool.nodes]
-        running = [replica for replica in self._replicas if replica.node is not None]
-        stuck = {one.loss or "" for one in self._pack(nodes, running, self._seeds[0]).losses("node")}
-        self._cluster.keep_first(blocked, stuck)
-        for number, pool in enumerate(self._pools):
-            reasons = [blocked[node.name] for node in pool.nodes if node.name in blocked]
-            if len(reasons) > self._kept[number].nodes:
-                self._kept[number] = Bound(len(reasons), reasons[-1])
-
     # -- bounds and groups ------------------------------------------------------------------------------------
 
     def _prepare(self) -> None:
         """Compute the bounds and the groups for the replicas that are sized."""
         numbers = range(len(self._pools))
+        # A pinned pod may break the rules that bounds rest on.
+        self._movable = [replica for replica in self._replicas if not self._cluster.is_pinned(replica)]
         self._bounds = [
-            max(self._bound(number), self._kept[number], key=lambda bound: bound.nodes) for number in numbers
+            max(self._staying(number), self._bound(number), key=lambda bound: bound.nodes) for number in numbers
         ]
         pairs = zip(self._pools, self._bounds, self._largest, strict=True)
         self._largest = [max(len(pool.nodes), bound.nodes, largest) for pool, bound, largest in pairs]
@@ -126,8 +170,16 @@ class PoolSearch:
             self._group_of |= dict.fromkeys(joined, joined)
         self._groups = list(dict.fromkeys(self._group_of.values()))
 
+    def _staying(self, number: int) -> Bound:
+        reasons = self._cluster.reasons
+        texts = [reasons[node.name].text for node in self._pools[number].nodes if node.name in reasons]
+        return Bound(len(texts), texts[0] if texts else "")
+
     def _bound(self, number: int) -> Bound:
-        pool, own = self._pools[number], [replica for replica in self._replicas if replica.pools == (number,)]
+        pool = self._pools[number]
+        if pool.is_fixed:
+            return Bound(0, "")
+        own = [replica for replica in self._movable if replica.pools == (number,)]
         bound, saved = lower_bound(own, pool.free), [replica for replica in own if _kind(replica) not in self._exempt]
         if self._survive is None or not saved or (self._survive == "zone" and "" in pool.new_nodes):
             return bound
@@ -139,13 +191,13 @@ class PoolSearch:
         free: Counter[str] = Counter()
         for number in group:
             free |= self._pools[number].free
-        together = lower_bound([one for one in self._replicas if one.pools and one.pools[0] in group], free).nodes
+        together = lower_bound([one for one in self._movable if one.pools and one.pools[0] in group], free).nodes
         return max(together, sum(self._bounds[number].nodes for number in group))
 
     def _least(self, number: int, sizes: Sequence[int]) -> int:
         """Bound a pool's size, given those of the others in its group."""
         group, missing = self._group_of[number], Counter[str]()
-        for replica in self._replicas if len(group) > 1 else list[Replica]():
+        for replica in self._movable if len(group) > 1 else list[Replica]():
             missing.update(replica.requests if replica.pools and replica.pools[0] in group else {})
         for other in set(group) - {number}:
             missing.subtract({name: amount * sizes[other] for name, amount in self._pools[other].free.items()})
@@ -158,30 +210,44 @@ class PoolSearch:
     # -- trials -----------------------------------------------------------------------------------------------
 
     def _pending(self, sizes: Sizes, seed: int) -> list[Pending]:
-        if (sizes, seed) not in self._results:
-            limits.NODES.check(sum(sizes))
+        limits.NODES.check(sum(sizes))
+        names = self._names(sizes)
+        if (names, seed) not in self._results:
             replicas = self._cluster.shuffled(self._replicas, -seed) if seed in OTHER_ORDERS else self._replicas
             packing = self._pack(self._cluster.nodes(sizes), replicas, abs(seed))
             pending = list(packing.pending)
             if seed == self._seeds[0] and not pending:
-                self._placements[sizes] = packing.placement()
+                self._placements[names] = packing.placement()
             if self._survive is not None:
                 failing = {self._group(one) for one in pending}
                 lost = packing.losses(self._survive) if len(failing) < len(self._groups) else ()
                 pending += [
                     one for one in lost if _kind(one.replica) not in self._exempt and self._group(one) not in failing
                 ]
-            self._results[sizes, seed] = pending
+            self._results[names, seed] = pending
             trial = f"order {-seed}" if seed in OTHER_ORDERS else f"seed {seed}"
             self._progress(f"{sum(sizes):,} nodes, {trial}: {len(_worst(pending)):,} pending")
-            if seed in OTHER_ORDERS:
+            if seed not in self._seeds:
                 return pending
             self.trials[sizes] = max(self.trials.get(sizes, 0), len(_worst(pending)))
             for group in self._groups:
                 own = [one for one in pending if self._group(one) == group]
                 if any(not one.replica.pod.info.pod_affinity or len(own) == len(pending) for one in own):
                     self._failed[group, tuple(sizes[number] for number in group)] = _worst(own)
-        return self._results[sizes, seed]
+        return self._results[names, seed]
+
+    def _names(self, sizes: Sequence[int]) -> frozenset[str]:
+        return frozenset(node.name for node in self._cluster.nodes(tuple(sizes)))
+
+    def _fits(self, names: set[str]) -> bool:
+        """Try any set of nodes, and leave the pools' orders as they were."""
+        orders = [list(pool.order) for pool in self._pools]
+        failed = dict(self._failed)
+        pending, _ = self._with_any_seed(self._cluster.choose(names), self._seeds)
+        self._failed = failed
+        for pool, order in zip(self._pools, orders, strict=True):
+            pool.order = order
+        return not pending
 
     def _group(self, pending: Pending) -> Group:
         return self._group_of[pending.replica.pools[0]] if pending.replica.pools else ()
@@ -207,14 +273,33 @@ class PoolSearch:
             before = len(hopeless)
         if not pending:
             return False
+        if self._pin(pending):
+            self._restart()
+            if any(not replica.pools for replica in self._movable) or self._survive:
+                self._set_aside(seed)
+            return True
         unplaced = {one.replica.pod.uid: one for one in pending if one.loss is None}
         self.unplaceable += unplaced.values()
         self.unsaved += {one.replica.pod.uid: one for one in pending if one.loss is not None}.values()
         self._replicas = [replica for replica in self._replicas if replica.pod.uid not in unplaced]
         self._exempt |= {_kind(one.replica) for one in self.unsaved}
-        self._results, self._failed, self.trials, self._largest = {}, {}, {}, [0] * len(self._pools)
-        self._prepare()
+        self._restart()
         return True
+
+    def _pin(self, hopeless: Sequence[Pending]) -> bool:
+        """Keep the running workloads of replicas that find no node at any size where they are. Return whether any."""
+        cluster = self._cluster
+        causes = {one.replica.workload: obstacle([one]) for one in hopeless if one.loss is None and one.replica.node}
+        # Without a drain, which of a workload's replicas is left over is only a matter of their order.
+        candidates = [one.replica for one in hopeless if one.loss is None] if cluster.drain else self._movable
+        pinned = False
+        for replica in candidates:
+            if replica.node is not None and replica.workload in causes and not cluster.is_pinned(replica):
+                text = f"pod {replica.pod.key}, which would find no node ({causes[replica.workload]})"
+                cluster.reasons.setdefault(replica.node, Reason(IMMOVABLE, text))
+                cluster.settled.add(replica.pod.uid)
+                pinned = True
+        return pinned
 
     # -- the search -------------------------------------------------------------------------------------------
 
@@ -233,6 +318,7 @@ class PoolSearch:
         self._grow_for(self._seeds, sizes)
         while (found := self._limits(sizes)) is None:
             pass
+        found = self._check(sizes, found)
         bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
         answer = tuple(sizes)
         self._largest = [max(largest, 2 * size) for largest, size in zip(self._largest, sizes, strict=True)]
@@ -240,7 +326,34 @@ class PoolSearch:
             self._grow_for(OTHER_ORDERS, sizes)
         except _TooLarge:
             sizes = []
-        return PoolSizes(answer, bounds, total, found, self._placements[answer], tuple(sizes) or None)
+        placement = self._placements[self._names(answer)]
+        nodes = self._cluster.nodes(answer)
+        return PoolSizes(
+            answer, bounds, total, found, placement, tuple(sizes) or None, nodes, dict(self._cluster.reasons)
+        )
+
+    def _check(self, sizes: list[int], limits: list[str]) -> list[str]:
+        """Balance zones across pools and remove empty nodes. Update ``sizes``, and return each pool's limit."""
+        cluster = self._cluster
+        searched = kept = set(self._names(sizes))
+        balanced: set[int] = set()
+        for family in (family for group in self._groups for family in cluster.families(group)):
+            unbalanced = kept
+            kept = balanced_over_zones(cluster, sorted(family, key=self._shrinks_first)[::-1], kept, self._fits)
+            if kept != unbalanced:
+                balanced.update(family)
+        while True:
+            smaller = without_empty_nodes(cluster, kept, self._placements[frozenset(kept)], self._fits)
+            if smaller == kept:
+                break
+            kept = smaller
+        if kept == searched:
+            return limits
+        sizes[:] = cluster.choose(kept)
+        self._failed = {}
+        while (found := self._limits(sizes, balanced)) is None:
+            pass
+        return found
 
     def _grow_for(self, seeds: Sequence[int], sizes: list[int]) -> None:
         """Enlarge pools until nothing is pending with any seed. Steps double once single nodes have not helped."""
@@ -274,8 +387,7 @@ class PoolSearch:
     def _shrinks_first(self, number: int) -> tuple[bool, int, int]:
         """Order pools: GPUs are too dear to keep for other pods, and small machines add most to the count."""
         free = self._pools[number].free
-        has_devices = any(name in GPU_RESOURCES or name.startswith(DEVICES) for name in +free)
-        return not has_devices, free[CPU], free[MEMORY]
+        return not self._pools[number].has_devices, free[CPU], free[MEMORY]
 
     def _grow(self, pending: Sequence[Pending], sizes: list[int], seed: int, least: int) -> tuple[int, int]:
         """Enlarge the pool that most pending replicas could use. Return it, and the number of added nodes."""
@@ -287,11 +399,11 @@ class PoolSearch:
         sizes[number] = min(sizes[number] + step, self._largest[number])
         return number, step
 
-    def _limits(self, sizes: list[int]) -> list[str] | None:
+    def _limits(self, sizes: list[int], balanced: Container[int] = ()) -> list[str] | None:
         """Name what fails with one node fewer in each pool. If nothing does, take that node away and return None."""
         found = []
         for number, bound in enumerate(self._bounds):
-            if sizes[number] == bound.nodes:
+            if sizes[number] <= bound.nodes:
                 found.append(bound.reason if bound.nodes else "")
                 continue
             fewer, group = tuple(size - (at == number) for at, size in enumerate(sizes)), self._group_of[number]
@@ -299,10 +411,10 @@ class PoolSearch:
                 self._failed.get((group, tuple(fewer[at] for at in group)))
                 or self._with_any_seed(fewer, self._seeds)[0]
             )
-            if not pending:
+            if not pending and number not in balanced:
                 sizes[number] -= 1
                 return None
-            found.append(obstacle(_worst(pending)))
+            found.append(obstacle(_worst(pending)) if pending else "the balance of zones")
         return found
 
 

@@ -54,6 +54,8 @@ def capacity(
     progress: bool = True,
     drain: bool = False,
     survive: str | None = None,
+    keep: str | Sequence[str] = (),
+    release: str | Sequence[str] = (),
     **keys: Any,
 ) -> Capacity:
     """Find the fewest nodes, or the highest load, at which each policy meets a target.
@@ -79,6 +81,8 @@ def capacity(
         progress: Whether to print the notes of the import and a line for each size or load.
         drain: For a snapshot, whether pods stay where they are unless their node is removed.
         survive: For a snapshot, "node" or "zone" to require room for the worst such loss.
+        keep: For a snapshot, nodes and pools that must stay.
+        release: For a snapshot, nodes and pools that may go despite a reason to stay, or such rules by name.
         **keys: Keys of an experiment file, as for :func:`ksched.evaluate`.
 
     Returns:
@@ -123,10 +127,11 @@ def capacity(
     plan = _plan(experiment, data)
     trace = build_trace(plan.selected[0].trace_source, plan.selected[0].trace_edits, data)
     obstacle = why_not_pools(plan, trace, targets, vary, kind)
+    of_pools: dict[str, Any] = {"drain": drain, "survive": survive, "keep": _names(keep), "release": _names(release)}
     if obstacle is None:
-        return size_pools(plan, trace, targets[0], folder, drain=drain, survive=survive, progress=progress)
-    if target is None or drain or survive:
-        where = "target" if target is None and not (drain or survive) else "drain" if drain else "survive"
+        return size_pools(plan, trace, targets[0], folder, progress=progress, **of_pools)
+    if target is None or any(of_pools.values()):
+        where = next((option for option, value in of_pools.items() if value), "target")
         hint = 'give a target such as "job_wait_p95<=10m"' + (f", without {where}" if where != "target" else "")
         raise InputError(
             f"{'is needed' if where == 'target' else 'cannot be used'}: {obstacle}", where=where, hint=hint
@@ -139,6 +144,10 @@ def capacity(
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
     return Capacity(answers, curve, targets, vary, kind, study.scale.value(study.scale.start), folder, study.notes)
+
+
+def _names(given: str | Sequence[str]) -> list[str]:
+    return [given] if isinstance(given, str) else list(given)
 
 
 def _plan(experiment: Experiment, data: Path | None) -> Plan:

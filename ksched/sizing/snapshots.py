@@ -11,15 +11,18 @@ from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.framework import TieBreak
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.framework.plugin_watch import watching_plugins
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
-from ksched.objects.wellknown import DEFAULT_SCHEDULER, ZONE_LABEL
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, OS_LABEL, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import rare_collections
 from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.sizing.drain_script import drain_flags
 from ksched.sizing.limits import named, obstacle
 from ksched.sizing.packing import Packing, needs_queue
 from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
@@ -34,12 +37,15 @@ from ksched.traces.remarks import remarks
 ALL_PLACED = "unscheduled_pods<=0"
 SEEDS = (1, 2, 3)
 """The seeds of the tie-breaks under which an answer has to hold, unless the experiment gives some."""
+_MANY_NODES = 1000
+"""From this size on a search takes minutes, so its progress is also written to a log."""
 
 
 def profile_of(spec: RunSpec) -> Profile:
-    """Load the profile that schedules a trace's pods."""
+    """Load the profile that schedules a trace's pods, with a new copy of the user's plugins."""
     assert spec.scheduler is not None
-    configuration = spec.scheduler.load()
+    with own_copy():
+        configuration = spec.scheduler.load()
     return configuration.profile(DEFAULT_SCHEDULER) or configuration.profiles[0]
 
 
@@ -63,7 +69,16 @@ def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str
 
 
 def size_pools(
-    plan: Plan, trace: Trace, target: Target, folder: Path, *, drain: bool, survive: str | None, progress: bool
+    plan: Plan,
+    trace: Trace,
+    target: Target,
+    folder: Path,
+    *,
+    drain: bool,
+    survive: str | None,
+    progress: bool,
+    keep: Sequence[str] = (),
+    release: Sequence[str] = (),
 ) -> PoolCapacity:
     """Search for each policy of a plan. ``target`` describes the curve of the trials."""
     experiment, written = plan.experiment, plan.experiment.document.data
@@ -76,21 +91,26 @@ def size_pools(
     runs = {cell["policy"]: run.spec for run in plan.runs for cell in run.cells}
     specs = {policy: runs[policy] for policy in experiment.axis_values["policy"]}
     answers, points = {}, {}
+    of_plugins: list[str] = []
     with rare_collections():
-        cluster = SizedCluster(trace, drain=drain, max_pods=plan.selected[0].config["replay"]["max_pods"])
+        max_pods = plan.selected[0].config["replay"]["max_pods"]
+        cluster = SizedCluster(trace, drain=drain, max_pods=max_pods, keep=keep, release=release)
         if survive == "zone" and len(set(cluster.zone_of.values()) - {""}) < 2:
             hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
-            raise InputError("the cluster has no second zone to survive in", where=trace.where, hint=hint)
+            raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
         for policy, spec in specs.items():
             search = _search(cluster, policy, spec, seeds, survive, progress)
-            answers[policy] = _answer(cluster, search)
+            with watching_plugins(plugin.cls for plugin in profile_of(spec).plugins()) as watch:
+                answers[policy] = _answer(cluster, search)
+            of_plugins += watch.warnings(len(cluster.present))
             pending = {sum(sizes): count for sizes, count in sorted(search.trials.items(), key=lambda item: -item[1])}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}
             points[policy] = {float(total): Point([target], one, (one,)) for total, one in samples.items()}
-    present = {node.name: pool.name for pool in cluster.pools for node in pool.nodes}
-    warnings = (*remarks(trace, "snapshot"), *_warnings(cluster, survive))
+    present = {name: cluster.pool_of[name] for name in cluster.present}
+    warnings = (*of_plugins, *remarks(trace, "snapshot"), *_warnings(cluster, survive))
+    pending_now = sum(replica.node is None for replica in cluster.replicas)
     facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
-    return PoolCapacity(*facts, present, drain, survive, warnings)
+    return PoolCapacity(*facts, present, drain, survive, warnings, pending_now)
 
 
 def _search(
@@ -102,7 +122,7 @@ def _search(
         return Packing(cluster, profile_of(spec), nodes, replicas, seed, tie_break)
 
     def show(text: str) -> None:
-        if progress and sys.stderr.isatty():
+        if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
             sys.stderr.write(f"{policy}, {text}\n")
 
     return PoolSearch(cluster, pack, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
@@ -116,21 +136,41 @@ def _answer(cluster: SizedCluster, search: PoolSearch) -> PoolAnswer:
         in_any_order=None if found.in_any_order is None else dict(zip(names, found.in_any_order, strict=True)),
         pools={pool.name: PoolSize(len(pool.nodes), size, bound, limit) for pool, size, bound, limit in rows},
         lower_bound=found.total_bound,
-        nodes=tuple(cluster.nodes(found.sizes)),
+        nodes=tuple(found.nodes),
+        reasons=found.reasons,
+        added={node.name: cluster.pool_of[node.name] for node in found.nodes if node.name not in cluster.present},
+        afresh=found.afresh,
+        drain_steps=_drain_steps(cluster, found.nodes),
         placement=found.placement,
         unplaceable={one.replica.pod.key: obstacle([one]) for one in search.unplaceable},
         unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in search.unsaved},
     )
 
 
+def _drain_steps(cluster: SizedCluster, kept: Sequence[Node]) -> dict[str, tuple[str, ...]]:
+    if not cluster.drain:
+        return {}
+    steps = {}
+    for node in cluster.removal_order(kept):
+        pods = [*cluster.daemon_pods[node.name], *(replica.pod for replica in cluster.residents[node.name])]
+        steps[node.name] = drain_flags(node, [pod.pod for pod in pods])
+    return steps
+
+
 def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
     for daemon_set, node in cluster.unfit_daemons.items():
         yield f"DaemonSet {daemon_set} does not fit on nodes such as {node}, and is left out there"
     if cordoned := [node.name for pool in cluster.pools for node in pool.nodes if node.spec.unschedulable]:
-        yield f"cordoned or unready nodes take no pods, and are the first to go: {named(cordoned)}"
+        yield f"cordoned or unready nodes take no pods, and go unless they have a reason to stay: {named(cordoned)}"
     if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
         yield f"there are no PodDisruptionBudgets; if the cluster has some, {EXPORT}"
-    if cluster.drain and (bare := [one.pod.key for one in cluster.replicas if one.workload.startswith("Pod ")]):
+    if cluster.without_os:
+        yield (
+            "the plan keeps pods on their operating system, but the scheduler would not; first give these a "
+            f"nodeSelector for {OS_LABEL}: {named(sorted(cluster.without_os))}"
+        )
+    unpinned = (replica for replica in cluster.replicas if replica.node and not cluster.is_pinned(replica))
+    if cluster.drain and (bare := [replica.pod.key for replica in unpinned if replica.workload.startswith("Pod ")]):
         yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
     if survive == "zone" and (strict := list(_strictly_spread(cluster))):
         yield (

@@ -11,23 +11,17 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from ksched.objects.wellknown import BETA_ZONE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL
+from ksched.objects import Node, Taint
+from ksched.objects.wellknown import BETA_ZONE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, OS_LABEL, ZONE_LABEL
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
 from ksched.traces.kubernetes.reduction import canonical, selected_labels
+from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, POOL_LABELS, has_mark
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import last_time
 from ksched.traces.trace import Array
 
 Row = dict[str, Any]
-POOL_LABELS = (
-    *("cloud.google.com/gke-nodepool", "eks.amazonaws.com/nodegroup", "alpha.eksctl.io/nodegroup-name"),
-    *("kubernetes.azure.com/agentpool", "agentpool", "karpenter.sh/nodepool", "kops.k8s.io/instancegroup"),
-    *("doks.digitalocean.com/node-pool", "worker.gardener.cloud/pool", "lke.linode.com/pool-id"),
-    *("nodepool", "node-pool", "nodegroup", "node-group", "pool"),
-)
-"""The labels that name a node's pool, by precedence."""
 _CONTROL_PLANE = "control-plane"
-_ROLE_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 SIZE_TOLERANCE = 0.015
 """The share by which the memory or disk of equal machines may differ, as Cluster Autoscaler allows for memory."""
 _PASSING_TAINTS = (
@@ -89,9 +83,14 @@ class NodePools:
         }
 
 
-def is_control_plane(row: Row) -> bool:
-    """Return whether a node is set aside for the control plane, so that it stays whatever the pods need."""
-    return pool_label(dict(row["labels"] or ())) == _CONTROL_PLANE and not all(map(_is_passing, row["taints"] or ()))
+def lasting_taints(node: Node) -> list[Taint]:
+    """List the taints that describe a node's purpose, and not its state."""
+    return [taint for taint in node.spec.taints if not _is_passing(taint.to_dict())]
+
+
+def is_cordoned(node: Node) -> bool:
+    """Return whether a node's state keeps pods away."""
+    return bool(node.spec.unschedulable) or any(_keeps_pods_away(taint.to_dict()) for taint in node.spec.taints)
 
 
 def numbered(keys: Iterable[Hashable]) -> Array:
@@ -157,7 +156,7 @@ def _keeps_pods_away(taint: Mapping[str, str]) -> bool:
 
 def pool_label(labels: Mapping[str, str]) -> str | None:
     """Return the pool that a node's labels name."""
-    if not labels.keys().isdisjoint(_ROLE_LABELS):
+    if has_mark(labels, CONTROL_PLANE):
         return _CONTROL_PLANE
     return next((labels[key] for key in POOL_LABELS if labels.get(key)), None)
 
@@ -169,7 +168,8 @@ def _identity(row: Row, labels: Mapping[str, str], selected: set[str]) -> Hashab
     own = _own_names(row)
     chosen = sorted((k, v) for k, v in labels.items() if k in selected and k != HOSTNAME_LABEL and v not in own)
     devices = json.loads(row["details"] or "{}").get("deviceKinds")
-    return pool_label(labels), repr([row[name] for name in _HARDWARE]), devices, tuple(taints), tuple(chosen)
+    hardware = repr([labels.get(OS_LABEL, "linux"), *(row[name] for name in _HARDWARE)])
+    return pool_label(labels), hardware, devices, tuple(taints), tuple(chosen)
 
 
 def _size_classes(keys: Sequence[Hashable], sizes: Sequence[int]) -> list[int]:

@@ -9,11 +9,9 @@ from ksched.cluster.clock import Clock
 from ksched.common.times import parse_go_duration
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.autoscaler import SCALE_UP_DELAY, ClusterAutoscaler
-from ksched.features.autoscaling.cluster_autoscaler.scale_down import SAFE_TO_EVICT, SAFE_VOLUMES
 from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
 from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.features.autoscaling.karpenter.termination import DO_NOT_DISRUPT
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework import SchedulerConfiguration
@@ -21,6 +19,7 @@ from ksched.framework.jobs.node_limits import Labels
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.kueue_labels import POD_SET
+from ksched.objects.protection import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES
 from ksched.sim.streams import Streams
 
 

@@ -208,15 +208,6 @@ def is_ready(node: Node) -> bool:
     return ready is None or ready.status == "True"
 
 
-def local_volumes(pod: Pod) -> Iterator[str]:
-    """List the names of node-local volumes: hostPath and disk-backed emptyDir."""
-    for volume in pod.spec.volumes:
-        if volume.host_path is not None or (
-            volume.empty_dir is not None and volume.empty_dir.get("medium") != "Memory"
-        ):
-            yield volume.name or ""
-
-
 def budgets_of(objects: Listers, pod: Pod) -> Iterable[PodDisruptionBudget]:
     """Return the disruption budgets that cover a pod."""
     for budget in objects.list(PodDisruptionBudget, pod.namespace or "default"):

@@ -12,8 +12,10 @@ from ksched.objects.daemons import belongs_to_node
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 from ksched.traces.kubernetes.recorded import is_cluster, workload_titles
-from ksched.traces.nodes import node_names
-from ksched.traces.pools import NodePools, is_control_plane
+from ksched.traces.kubernetes.staying import StayRules
+from ksched.traces.nodes import cluster_nodes, node_names
+from ksched.traces.pools import NodePools
+from ksched.traces.replay import snapshot_pods
 from ksched.traces.specs import object_name
 from ksched.traces.times import daemon_rows, services
 from ksched.traces.trace import workload_rows
@@ -51,11 +53,14 @@ class ConsolidationFeature(Feature[None]):
             recorded[workload] += [] if is_daemon else [node_of.get(node)]
         now, before = (Counter(node for nodes in side for node in nodes) for side in (placed.values(), recorded))
         present = [name for name in rows if name in self._table.index]
+        pool_of = {name: pools.names[pools.pool[row]] for name, row in rows.items()}
+        rules = StayRules(trace, cluster_nodes(trace), pool_of, snapshot_pods(trace))
+        staying = rules.reasons([name for name in present if not now[name]])
         nodes = {
             "node": present,
-            "pool": [pools.names[pools.pool[rows[name]]] for name in present],
+            "pool": [pool_of[name] for name in present],
             "zone": [zones[name] for name in present],
-            "removable": [not is_control_plane(pools.rows[rows[name]]) for name in present],
+            "removable": [name not in staying for name in present],
             "replicas": [now[name] for name in present],
             "recorded_replicas": [before[name] for name in present],
         }

@@ -36,8 +36,10 @@ from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, w
 from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
+from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
+from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
 
 SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long ones are over-represented"
@@ -97,7 +99,8 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object."""
     dump = DumpFiles(paths)
     record, drops = ClusterRecord(), Counter[str]()
-    objects = read_dump(dump, record)
+    # In the api-server's order, so that no answer depends on that of the files.
+    objects = sorted(read_dump(dump, record), key=lambda obj: obj.key)
     pods = [found for found in objects if isinstance(found, Pod)]
     nodes = [usable_node(found) for found in objects if isinstance(found, Node)]
     if not pods:
@@ -106,6 +109,8 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
                 more = f"; and {warning.count - 1} more" if warning.count > 1 else ""
                 raise InputError(f"holds no readable Pods: {warning.names[0]}{more}", where=dump.where, hint=EXPORT)
         raise InputError("holds no Pods", where=dump.where, hint=EXPORT)
+    _warn_of_files(record, dump, pods, nodes)
+    nodes, pods = _on_machines(record, nodes, pods, dump.where)
     for found in objects:
         if not isinstance(found, Pod | Node):
             record.objects.add(found.to_dict())
@@ -147,7 +152,6 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     warn_of_autoscalers(record, kept)
     if not kept:
         raise InputError("holds no pods to replay: all have ended or are terminating", where=dump.where)
-    _warn_of_files(record, dump, pods, nodes)
     _warn_of_parts(record, pods, nodes)
     _warn_of_rollouts(record, objects, kept)
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
@@ -164,6 +168,28 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
         "source_files": tuple(dump.sources),
     }
     return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
+
+
+def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], where: str) -> tuple[list[Node], list[Pod]]:
+    """Leave out virtual nodes with their pods, and tie the per-node pods of operators to their nodes."""
+    virtual = {node.name for node in nodes if is_virtual(node)}
+    machines = [node for node in nodes if node.name not in virtual]
+    kept = [pod for pod in pods if pod.spec.node_name not in virtual]
+    kept = [pod for pod in kept if pod.spec.node_name or not has_mark(pod.metadata.labels, SERVERLESS_POD)]
+    if virtual and not (machines and kept):
+        raise InputError("all pods run on virtual nodes, so there is nothing to place on machines", where=where)
+    if virtual or len(kept) < len(pods):
+        serverless = len(pods) - len(kept)
+        text = f"virtual nodes ({len(virtual):,}) are no machines, and are left out with their pods ({serverless:,})"
+        record.warn("virtual-nodes", text, count=len(virtual), names=sorted(virtual))
+    static = as_static_pods(per_node_pods([pod for pod in kept if not _reason_to_drop(pod)], machines))
+    if static:
+        text = (
+            f"an operator's per-node pods ({len(static):,}), such as {next(iter(static))}, go with their nodes; "
+            "have the operator move any data off a node before you remove it"
+        )
+        record.warn("per-node-pods", text, count=len(static), names=list(static))
+    return machines, [static.get(pod.key, pod) for pod in kept]
 
 
 def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: Json, submit: float) -> RecordedPod:

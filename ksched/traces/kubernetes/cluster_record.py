@@ -276,6 +276,8 @@ class _Builder:
                 meta.pop("unready", None)  # the example stands for the pods of all nodes
                 if is_static:
                     meta["static"] = True
+                elif number:
+                    meta["variantOf"] = name
                 self._metadata[text := canonical(meta)] = meta
                 self._examples[text] = pods[example].name
                 yield replace(pods[example], name=own, metadata=text, spec=spec, node=None, state=None, **life)

@@ -18,19 +18,14 @@ from ksched.features.autoscaling.snapshot import (
     is_daemon,
     is_mirror,
     is_ready,
-    local_volumes,
 )
 from ksched.framework.listers import Listers
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import GPU_RESOURCES
+from ksched.objects.protection import SAFE_TO_EVICT, SCALE_DOWN_DISABLED, blocking_volumes, is_replicated
 from ksched.tables import PodView
 
-SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-"""Pod annotation: "true" always allows eviction, "false" forbids it, "on-completion" waits for the pod."""
-SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
-"""Annotation with the names of volumes, by commas, whose content may be lost."""
-_REPLICATED = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
 _SYSTEM = "kube-system"
 
 
@@ -61,8 +56,7 @@ def verdict(
     safe = meta.annotations.get(SAFE_TO_EVICT)
     if safe in ("true", "on-completion"):
         return Drainability.MOVES if safe == "true" else Drainability.WAITS
-    owner = meta.controller
-    if owner is None or (options.skip_nodes_with_custom_controller_pods and owner.kind not in _REPLICATED):
+    if not is_replicated(pod, trusts_operators=not options.skip_nodes_with_custom_controller_pods):
         return Drainability.BLOCKS
     budgets = list(budgets_of(objects, pod))
     if options.skip_nodes_with_system_pods and pod.namespace == _SYSTEM and not budgets:
@@ -71,10 +65,8 @@ def verdict(
         return Drainability.MOVES if is_old else Drainability.BLOCKS
     if safe == "false":
         return Drainability.BLOCKS
-    if options.skip_nodes_with_local_storage:
-        safe_volumes = pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")
-        if any(volume not in safe_volumes for volume in local_volumes(pod)):
-            return Drainability.BLOCKS
+    if options.skip_nodes_with_local_storage and blocking_volumes(pod):
+        return Drainability.BLOCKS
     if any((budget.status.disruptions_allowed or 0) <= disrupted.get(budget.key, 0) for budget in budgets):
         return Drainability.BLOCKS
     return Drainability.MOVES
@@ -84,7 +76,6 @@ TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 """Key of the taint on a node that is being removed."""
 CANDIDATE = "DeletionCandidateOfClusterAutoscaler"
 """Key of the PreferNoSchedule taint on an unneeded node."""
-DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 """Node annotation that disables scale-down."""
 
 
@@ -194,7 +185,7 @@ class ScaleDown:
     def _may_go(self, name: str) -> bool:
         table = self._snapshot.table
         row = table.index[name]
-        if table.nodes[row].metadata.annotations.get(DISABLED) == "true":
+        if table.nodes[row].metadata.annotations.get(SCALE_DOWN_DISABLED) == "true":
             return False
         options, has_gpus = self._options, bool(self._gpu_resources(row))
         limit = options.scale_down_gpu_utilization_threshold if has_gpus else options.scale_down_utilization_threshold

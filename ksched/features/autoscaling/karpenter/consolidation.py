@@ -16,12 +16,12 @@ from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, K
 from ksched.features.autoscaling.karpenter.packing import Claim, Packing
 from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
-    DO_NOT_DISRUPT,
     is_held_by_budget,
     protected_until,
 )
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples
 from ksched.objects import CPU, MEMORY
+from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
 

@@ -20,11 +20,10 @@ from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import condition_of
+from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.tables import PodView
 
-DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
-"""Annotation of pods and nodes: "true" keeps the node. A pod may instead give a duration from its start."""
 DISRUPTED = Taint(key="karpenter.sh/disrupted", effect=NO_SCHEDULE)
 """The taint on a node that is being disrupted."""
 

@@ -1,0 +1,257 @@
+"""Why a node of a dump has to stay. A node stays unless it can be shown that it may go."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from ksched.common.nouns import did_you_mean
+from ksched.errors import InputError
+from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.daemons import DaemonNodes
+from ksched.objects.machinery.selectors import node_selector_matches
+from ksched.objects.protection import SAFE_TO_EVICT, blocking_volumes, is_replicated, protecting_annotation
+from ksched.objects.resources import PODS
+from ksched.traces.kubernetes import vendor_labels
+from ksched.traces.kubernetes.machines import is_virtual
+from ksched.traces.kubernetes.recorded import daemons, origins_of, recorded_objects, unmodelled_constraints
+from ksched.traces.kubernetes.reduction import selected_labels
+from ksched.traces.kubernetes.vendor_labels import has_mark
+from ksched.traces.pools import is_cordoned, lasting_taints, pool_label
+from ksched.traces.trace import Trace
+
+KEPT = "kept"
+CONTROL_PLANE = "control-plane"
+VIRTUAL = "virtual"
+SYSTEM_POOL = "system-pool"
+LOCAL_VOLUME = "local-volume"
+PROTECTED = "protected"
+UNMANAGED = "unmanaged-pod"
+SCRATCH_DATA = "scratch-data"
+UNEXPLAINED = "unexplained"
+UNMODELLED = "unmodelled"
+DAEMON_SET = "daemon-set"
+RULES = (
+    CONTROL_PLANE,
+    VIRTUAL,
+    SYSTEM_POOL,
+    LOCAL_VOLUME,
+    PROTECTED,
+    UNMANAGED,
+    SCRATCH_DATA,
+    UNEXPLAINED,
+    UNMODELLED,
+    DAEMON_SET,
+)
+"""The rules that the user can switch off by name."""
+_WIDE_DOMAINS = ("/zone", "/region")
+
+
+class Reason(NamedTuple):
+    """The rule by which a node stays, a phrase that names the cause, and the key of the pod that stays with it."""
+
+    rule: str
+    text: str
+    pod: str | None = None
+
+
+class StayRules:
+    """The reasons for which the nodes of a dump stay.
+
+    Args:
+        trace: The imported dump.
+        nodes: Its nodes.
+        pool_of: The name of each node's pool.
+        pods: Its replicas, each with its row of the table ``pods``.
+        keep: Nodes and pools that stay.
+        release: Nodes and pools to which no rule applies, and :data:`RULES` that apply to no node.
+
+    Raises:
+        InputError: A name is unknown.
+    """
+
+    def __init__(
+        self,
+        trace: Trace,
+        nodes: Sequence[Node],
+        pool_of: Mapping[str, str],
+        pods: Sequence[tuple[int, Pod]],
+        keep: Collection[str] = (),
+        release: Collection[str] = (),
+    ) -> None:
+        self._trace = trace
+        self._nodes = {node.name: node for node in nodes}
+        self._pool_of = pool_of
+        self._kept = self._named(keep, "keep", ())
+        self._released = self._named(release, "release", RULES)
+        self._released_rules = set(release)
+        self._pods: dict[str, list[Pod]] = {name: [] for name in self._nodes}
+        names = dict(zip(trace.nodes["node_id"].to_pylist(), trace.nodes["name"].to_pylist(), strict=True))
+        recorded = trace.pods["node_id"].to_pylist()
+        for row, pod in pods:
+            if names.get(recorded[row]) in self._pods:
+                self._pods[names[recorded[row]]].append(pod)
+        self._hosts: dict[Reason, list[str]] = defaultdict(list)
+        """Sets of nodes of which one has to stay."""
+        self._daemon_requests: dict[str, Counter[str]] = defaultdict(Counter)
+        self._runs_control_plane: set[str] = set()
+        self._read_daemons()
+        system = [node.name for node in nodes if has_mark(node.metadata.labels, vendor_labels.SYSTEM_POOL)]
+        self._hosts[Reason(SYSTEM_POOL, "the last node of the system pools")] = system
+        self._reasons: dict[str, list[Reason]] = {}
+        for name, reason in (*self._of_nodes(), *self._of_volumes(), *self._of_pods(), *self._of_dropped_fields()):
+            if self._applies(name, reason):
+                self._reasons.setdefault(name, []).append(reason)
+
+    def reasons(self, leaving: Sequence[str] = ()) -> dict[str, Reason]:
+        """Return the reason of each node that has to stay.
+
+        Of the nodes that a plan wants ``leaving``, one also stays if a DaemonSet would lose its last host. That is the
+        first usable one in this order.
+        """
+        reasons = {name: own[0] for name, own in self._reasons.items()}
+        order = {name: position for position, name in enumerate(leaving)}
+        # The node that is kept for a small set may serve larger ones too.
+        for reason, hosts in sorted(self._hosts.items(), key=lambda item: len(item[1])):
+            usable = [name for name in hosts if not is_cordoned(self._nodes[name])] or hosts
+            if all(name in order and name not in reasons for name in usable):
+                # No cloud lets a cluster do without a system pool, so that cannot be released.
+                candidates = [name for name in usable if reason.rule == SYSTEM_POOL or self._applies(name, reason)]
+                if candidates:
+                    reasons[min(candidates, key=order.__getitem__)] = reason
+        return reasons
+
+    def staying_pods(self) -> set[str]:
+        """Return the keys of the pods that must not be moved."""
+        return {reason.pod for own in self._reasons.values() for reason in own if reason.pod}
+
+    def _applies(self, node: str, reason: Reason) -> bool:
+        return reason.rule == KEPT or not (node in self._released or reason.rule in self._released_rules)
+
+    def _named(self, names: Collection[str], option: str, others: Sequence[str]) -> set[str]:
+        members: dict[str, set[str]] = {name: set() for name in others}
+        for node in self._nodes.values():
+            for name in filter(None, (node.name, self._pool_of[node.name], pool_label(node.metadata.labels))):
+                members.setdefault(name, set()).add(node.name)
+        for name in names:
+            if name not in members:
+                known = ", ".join(dict.fromkeys([*self._pool_of.values(), *others]))
+                hint = did_you_mean(name, members) or f"name a node, or one of: {known}"
+                raise InputError(f"there is no node or pool {name!r}", where=option, hint=hint)
+        return {node for name in names for node in members[name]}
+
+    def _read_daemons(self) -> None:
+        for daemon in daemons(self._trace):
+            template = daemon.daemon_set.spec.template
+            eligible = DaemonNodes(template.spec)
+            hosts = [name for name, node in self._nodes.items() if eligible.on(node)[0]]
+            requests = {**pod_requests(template.spec), PODS: 1}
+            for name in hosts:
+                self._daemon_requests[name].update(requests)
+            recorded = origins_of(self._trace).metadata(daemon.row)
+            if not recorded.get("static"):
+                key = f"{daemon.daemon_set.namespace}/{recorded.get('variantOf', daemon.daemon_set.name)}"
+                self._hosts[Reason(DAEMON_SET, f"the last host of DaemonSet {key}")] += hosts
+            elif has_mark(template.metadata.labels, vendor_labels.CONTROL_PLANE_PODS):
+                self._runs_control_plane.update(hosts)
+
+    def _of_nodes(self) -> Iterator[tuple[str, Reason]]:
+        for name, node in self._nodes.items():
+            if has_mark(node.metadata.labels, vendor_labels.CONTROL_PLANE) or name in self._runs_control_plane:
+                yield name, Reason(CONTROL_PLANE, "the control plane")
+            if name in self._kept:
+                yield name, Reason(KEPT, "your choice to keep it")
+            if is_virtual(node):
+                yield name, Reason(VIRTUAL, "a virtual node, which is no machine")
+            if has_mark(node.metadata.labels, vendor_labels.SYSTEM_POOL) and not is_cordoned(node):
+                yield name, Reason(SYSTEM_POOL, "a system pool")
+            if annotation := protecting_annotation(node):
+                yield name, Reason(PROTECTED, f"the node's annotation {annotation}")
+
+    def _of_volumes(self) -> Iterator[tuple[str, Reason]]:
+        holders: defaultdict[tuple[str, str | None], set[str]] = defaultdict(set)
+        for name, node in self._nodes.items():
+            for label in (*node.metadata.labels.items(), ("metadata.name", name)):
+                holders[label].add(name)
+        unanchored = {}
+        for volume in recorded_objects(self._trace):
+            if not isinstance(volume, PersistentVolume) or (claim := volume.spec.claim_ref) is None:
+                continue
+            reason = Reason(LOCAL_VOLUME, f"the local volume of claim {claim.namespace}/{claim.name}")
+            for name in self._nodes_with_data(volume, holders):
+                yield name, reason
+            if volume.spec.host_path is not None and volume.spec.node_affinity is None:
+                unanchored[claim.namespace, claim.name] = reason
+        # Nothing but its pod's node tells where the data of a hostPath volume is.
+        for name, pods in self._pods.items():
+            for pod in pods:
+                for source in filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes)):
+                    if (pod.namespace, source.claim_name) in unanchored:
+                        yield name, unanchored[pod.namespace, source.claim_name]._replace(pod=pod.key)
+
+    def _nodes_with_data(
+        self, volume: PersistentVolume, holders: Mapping[tuple[str, str | None], set[str]]
+    ) -> list[str]:
+        """List the nodes of a local volume. That of a CSI driver is local if it selects a label of single nodes."""
+        affinity = volume.spec.node_affinity
+        if affinity is None or affinity.required is None:
+            return []
+        is_local = volume.spec.local is not None or volume.spec.host_path is not None
+        candidates = set()
+        for key, value in selected_labels(affinity.to_dict()):
+            selected = holders.get((key, value), set())
+            if is_local or (len(selected) == 1 and not any(domain in key for domain in _WIDE_DOMAINS)):
+                candidates |= selected
+        nodes = (self._nodes[name] for name in sorted(candidates))
+        return [
+            node.name for node in nodes if node_selector_matches(affinity.required, node.metadata.labels, node.name)
+        ]
+
+    def _of_pods(self) -> Iterator[tuple[str, Reason]]:
+        requests: dict[int, Mapping[str, int]] = {}
+        for name, pods in self._pods.items():
+            node = self._nodes[name]
+            taints = lasting_taints(node)
+            used = Counter(self._daemon_requests[name])
+            for pod in pods:
+                yield from ((name, reason) for reason in _protections(pod))
+                if not pod.spec.selects(node):
+                    yield name, _unexplained(pod, "does not select this node")
+                if taint := find_untolerated(taints, pod.spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)):
+                    yield name, _unexplained(pod, f"does not tolerate the taint {taint.key}")
+                if id(pod.spec) not in requests:
+                    requests[id(pod.spec)] = {**pod_requests(pod.spec), PODS: 1}
+                used.update(requests[id(pod.spec)])
+            for resource in used - Counter(allocatable_amounts(node.status)):
+                users = (pod for pod in pods if requests[id(pod.spec)].get(resource))
+                yield from ((name, _unexplained(pod, f"finds too little {resource}")) for pod in users)
+
+    def _of_dropped_fields(self) -> Iterator[tuple[str, Reason]]:
+        """Keep the whole pool of a pod whose constraint was dropped: its size is unknown."""
+        constraints = unmodelled_constraints(self._trace)
+        by_pool = {self._pool_of[name]: text for name, text in constraints.items() if name in self._nodes}
+        for name, pods in self._pods.items():
+            if text := by_pool.get(self._pool_of[name]):
+                yield name, Reason(UNMODELLED, text)
+            if name in constraints:
+                yield from ((name, Reason(UNMODELLED, constraints[name], pod.key)) for pod in pods)
+
+
+def _protections(pod: Pod) -> Iterator[Reason]:
+    if annotation := protecting_annotation(pod):
+        yield Reason(PROTECTED, f"the annotation {annotation} of pod {pod.key}", pod.key)
+    if pod.metadata.annotations.get(SAFE_TO_EVICT) == "true":
+        return
+    if not is_replicated(pod):
+        owner = pod.metadata.controller
+        cause = "which has no controller" if owner is None else f"which its {owner.kind} may not replace"
+        yield Reason(UNMANAGED, f"pod {pod.key}, {cause}", pod.key)
+    if volumes := blocking_volumes(pod):
+        yield Reason(SCRATCH_DATA, f"the emptyDir or hostPath volume {volumes[0]} of pod {pod.key}", pod.key)
+
+
+def _unexplained(pod: Pod, rejection: str) -> Reason:
+    """Describe a running pod that the scheduler would reject on its own node: some unknown rule has put it there."""
+    return Reason(UNEXPLAINED, f"pod {pod.key}, which runs here although it {rejection}", pod.key)
