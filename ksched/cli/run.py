@@ -118,7 +118,13 @@ def run(
 
 
 def compare(
-    experiment: Annotated[Path, typer.Argument(help="An experiment file or its folder, a trace, or a cluster dump.")],
+    sources: Annotated[
+        list[Path],
+        typer.Argument(
+            metavar="EXPERIMENT...",
+            help="An experiment file or its folder, a trace, or a cluster dump: files, folders or - for a pipe.",
+        ),
+    ],
     output: Output = None,
     only: Only = None,
     data: DataFolder = None,
@@ -143,6 +149,7 @@ def compare(
     from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws)
+    experiment = _one_path(sources, output, dry_run=dry_run)
     plan_study = partial(_plan, experiment, only, data, yes)
     plan = plan_study(study)
     known = checked_metrics(plan.experiment)
@@ -179,6 +186,28 @@ def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
             raise InputError(f"{text!r} is not a positive number", where="--load", hint=hint)
         loads.add(load)
     return tuple(sorted(loads))
+
+
+def _one_path(sources: list[Path], output: Path | None, *, dry_run: bool) -> Path:
+    """Return a path for an experiment. A dump from a pipe or several files is stored with the results, as a trace."""
+    from ksched.traces.known_files import is_pipe
+
+    if len(sources) == 1 and not is_pipe(sources[0]):
+        return sources[0]
+    from ksched.experiments.inline import scratch_folder
+    from ksched.experiments.store import ResultStore
+    from ksched.experiments.sweep import default_output
+    from ksched.traces import load_trace, write_trace
+    from ksched.traces.kubernetes.recorded import require_nodes
+
+    trace = load_trace(sources)
+    require_nodes(trace)
+    if dry_run:
+        inputs = scratch_folder()
+    else:
+        inputs = ResultStore(output or default_output(trace.name)).inputs_folder(trace.name)
+    write_trace(trace, inputs / trace.name, force=True)
+    return inputs / trace.name
 
 
 def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, study: TraceStudy | None = None) -> Plan:

@@ -33,7 +33,13 @@ NODES = "nodes."
 
 @app.command("import")
 def import_trace(
-    jobs: Annotated[Path, typer.Argument(metavar="JOBS", help="CSV, Parquet, Excel, sacct output or accounting log.")],
+    sources: Annotated[
+        list[Path],
+        typer.Argument(
+            metavar="JOBS...",
+            help="CSV, Parquet, Excel, sacct output, accounting log, or a cluster dump: files, folders or -.",
+        ),
+    ],
     nodes: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Node table or sinfo output; default: proposed nodes.")
     ] = None,
@@ -69,13 +75,21 @@ def import_trace(
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
     force: Force = False,
 ) -> None:
-    """Import a table of jobs, or the accounting data of a batch system, as a trace.
+    """Import a table of jobs, the accounting data of a batch system, or a cluster dump, as a trace.
 
     Options for the node table take the prefix "nodes.": --column nodes.cpu=COLUMN.
     """
     from ksched.cli.import_summary import print_summary
     from ksched.traces import from_jobs, write_trace
+    from ksched.traces.known_files import dump_paths
 
+    if dump_paths(sources):
+        if any((nodes, column, unit, time_format, timezone, decimal, gangs, total, drop_faulty)) or preempt is not None:
+            hint = "a job table is one file; to change a trace, use ksched traces edit"
+            raise InputError("a cluster dump takes only --output, --name and --force", where=str(sources[0]), hint=hint)
+        _import_dump(sources, output, name, force=force)
+        return
+    (jobs,) = sources
     columns, node_columns = _pairs("--column", column)
     units, node_units = _pairs("--unit", unit)
     trace = from_jobs(
@@ -101,6 +115,18 @@ def import_trace(
     print_import_notes(manifest)
     print_summary(trace)
     Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched traces check {folder}", highlight=False)
+
+
+def _import_dump(sources: Sequence[Path], output: Path | None, name: str | None, *, force: bool) -> None:
+    from ksched.traces import write_trace
+    from ksched.traces.formats.kubectl import import_dump
+
+    trace = import_dump(sources, name)
+    folder = output or Path(trace.name)
+    if output is None and folder.resolve() in [source.resolve() for source in sources]:
+        folder = Path(f"{trace.name}-trace")
+    print_import_notes(write_trace(trace, folder, force=force))
+    Console(soft_wrap=True).print(f"{folder}: {contents(trace)}; next: ksched capacity {folder}", highlight=False)
 
 
 def contents(trace: Trace) -> str:

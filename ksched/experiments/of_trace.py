@@ -79,7 +79,7 @@ def experiment_of_trace(
     """
     name = str(path)
     fragment: dict[str, Any] = {"path": str(path.resolve())}
-    if (path / MANIFEST).is_file():
+    if (path / MANIFEST).is_file() or (path.is_dir() and is_cluster_dump(path)):
         name = path.resolve().name
         folder = path
     elif is_cluster_dump(path):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
@@ -15,7 +16,7 @@ from ksched.errors import InputError, nearest
 from ksched.traces.data_sets import DATA_SETS, data_set_of, source_hint
 from ksched.traces.downloads import cache_folder, fetch, missing_files, terms_of_use
 from ksched.traces.formats import TraceFormat, format_names, trace_format
-from ksched.traces.known_files import is_cluster_dump, refuse_known_file
+from ksched.traces.known_files import dump_paths, refuse_known_file
 from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload, build_workload
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 
@@ -35,7 +36,10 @@ class TraceSource:
 
 
 def load_trace(
-    source: str | Path | Trace, *, data: Path | str | None = None, initial: Path | str | None = None
+    source: str | Path | Sequence[str | Path] | Trace,
+    *,
+    data: Path | str | None = None,
+    initial: Path | str | None = None,
 ) -> Trace:
     """Load a trace and validate its required tables.
 
@@ -43,7 +47,8 @@ def load_trace(
         source: A trace directory, a dump of a Kubernetes cluster, a name from :func:`available_traces`, or
             FORMAT:NAME for a public trace, such as ``swf:KTH-SP2-1996-2.1-cln``.
             FORMAT alone suffices if it has one trace. A named workload such as ``philly-busy`` downloads
-            its files if they are neither in ``data`` nor in the cache.
+            its files if they are neither in ``data`` nor in the cache. A dump may be a file, a folder, a list of
+            them, or "-" for standard input.
         data: The folder of public traces (default: $KSCHED_DATA). It precedes the cache of downloads.
         initial: For ``audit-log``, a snapshot with the objects that are older than the log.
 
@@ -62,6 +67,10 @@ def load_trace(
         return read_format(name, variant, None if data is None else Path(data), Path(initial))
     if isinstance(source, Trace):
         return source
+    if paths := dump_paths(source):
+        from ksched.traces.formats.kubectl import load_dump
+
+        return load_dump(paths)
     if not isinstance(source, str | os.PathLike):
         raise InputError(
             f"expected the name or folder of a trace, found a value of type {type(source).__name__}",
@@ -83,8 +92,6 @@ def load_trace(
         return _load_workload(NAMED_WORKLOADS[text], data)
     if text in format_names():
         return read_format(text, "", data)
-    if is_cluster_dump(path):
-        return _read_dump(path, file_sha256(path))
     if path.is_file():
         refuse_known_file(path, "trace")
         raise InputError("this is a file; a trace is a directory", where=text, hint=OWN_FILES)
@@ -96,12 +103,6 @@ def load_trace(
         raise InputError("no such trace directory", where=text, hint=named or "see `ksched traces list`")
     hint = did_you_mean(text, known, quoted=False) or _beside(path) or "known: " + (", ".join(known) or "none")
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
-
-
-@lru_cache(maxsize=1)
-def _read_dump(path: Path, digest: str) -> Trace:
-    """Import a cluster dump. Planning and running load it several times; ``digest`` only keys the cache."""
-    return read_format("kubectl", "", path)
 
 
 def _load_workload(workload: NamedWorkload, data: Path | None) -> Trace:

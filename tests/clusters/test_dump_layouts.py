@@ -66,7 +66,7 @@ def test_a_folder_and_its_files_give_the_trace_of_one_file(tmp_path, tables):
     files = cluster_info(tmp_path / "state")
     write(tmp_path / "state" / "version.json", {"major": "1"})
     (tmp_path / "state" / "logs.txt").write_bytes(LOG)
-    assert import_dump([tmp_path / "state"]).tables() == import_dump(files).tables() == tables
+    assert ksched.load_trace(tmp_path / "state").tables() == ksched.load_trace(files).tables() == tables
     assert [warning.kind for warning in import_dump([tmp_path]).manifest.warnings] == ["repeated-nodes"]
 
 
@@ -109,7 +109,10 @@ def test_an_incomplete_stream_is_reported(piped):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", [["capacity"]])
+@pytest.mark.parametrize(
+    "command",
+    [["capacity"], ["traces", "import"], ["compare", "-j", "1", "--only", "seed=1", "--only", "policy=default"]],
+)
 def test_commands_answer_alike_for_a_folder_its_files_and_a_pipe(tmp_path, monkeypatch, command):
     files = cluster_info(tmp_path / "cluster")
     answers = set()
