@@ -89,7 +89,7 @@ Until = Annotated[
         metavar="METRIC=WIDTH",
         help="Run the seeds of the file in order, first ten, then five at a time, until the 95% CI of every "
         "policy's typical change is this narrow: 'job wait mean=5%' of the baseline's mean, or 'makespan=60' in the "
-        "metric's unit.",
+        "metric's unit. A recorded trace stops after ten draws, since more do not narrow its interval.",
     ),
 ]
 

@@ -132,6 +132,9 @@ class _ExperimentWriter:
             yield "primary: [job_wait_mean, job_wait_p99]"
         if is_cluster(self._trace) and (version := version_of_nodes(cluster_nodes(self._trace))):
             yield f'kubernetes: "{version}"'
+        if study.preempts:
+            yield "# Preempted jobs keep their work under every policy. Unequal rules would give no verdict."
+            yield "cluster: {on_preemption: resume}"
         yield from ("", "axes:", "  policy:")
         policies = {DEFAULT: _Policy("kube-scheduler's default profile.", {})} | studied
         for label, rival in rivals.items():

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.common.encoding import printable
 from ksched.errors import InputError
@@ -26,7 +28,8 @@ from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
-from ksched.traces.edit import TraceEdits
+from ksched.traces.replicates import build_trace
+from ksched.traces.trace import column
 from ksched.tuning.candidates import check_train, searched_policy, with_candidates
 
 if TYPE_CHECKING:
@@ -187,7 +190,7 @@ class _Tuning:
         if _runs_on_training_trace(evaluation_plan, training):
             return (
                 "training and evaluation use the jobs of the same recorded trace, so the tuned policy gets no "
-                "verdict. Give 'train' a separate trace or period (edit: {to: 12h})",
+                "verdict. Give 'train' a separate trace, or split this one with edit: {to: 12h} and edit: {from: 12h}",
             )
         arrivals = {_arrivals(spec) for spec in evaluation_plan.selected if "replicate" not in spec.config}
         if any(spec.trace["mode"] != "inflate" and _arrivals(spec) in arrivals for spec in training.selected):
@@ -325,16 +328,37 @@ def _samples(plan: Plan) -> set[tuple[str, str]]:
 
 
 def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun]:
-    """List the runs on a resampled trace whose recorded jobs the search has seen, in whichever draw."""
-    seen = {_recorded_jobs(spec) for spec in training.selected}
+    """List the runs on a resampled trace of which the search has seen some jobs, in whichever draw."""
+    arriving_jobs = cache(_arriving_jobs)
+    trained_on = {_undrawn(spec) for spec in training.selected}
+
+    @cache
+    def is_seen(trace: _EditedTrace) -> bool:
+        related = (other for other in trained_on if other.source == trace.source)
+        return any(arriving_jobs(trace) & arriving_jobs(other) for other in related)
+
     resampled = [run for run in evaluation.runs if "resampled" in run.spec.config.get("replicate", ())]
-    return [run for run in resampled if _recorded_jobs(run.spec) in seen]
+    return [run for run in resampled if is_seen(_undrawn(run.spec))]
 
 
-def _recorded_jobs(spec: RunSpec) -> tuple[object, ...]:
-    """Identify a run's jobs by their trace and the edits that select some of them."""
-    edits = TraceEdits.model_validate_json(spec.trace_edits or "{}")
-    return spec.trace_source, edits.begin, edits.to, edits.where
+class _EditedTrace(NamedTuple):
+    source: str
+    edits: str
+    data: Path | None
+
+
+def _undrawn(spec: RunSpec) -> _EditedTrace:
+    """Return the trace that a run's workload is drawn from."""
+    edits = json.loads(spec.trace_edits or "{}")
+    kept = {key: value for key, value in edits.items() if key not in ("draw", "resample", "blocks")}
+    return _EditedTrace(spec.trace_source, json.dumps(kept), spec.data)
+
+
+def _arriving_jobs(trace: _EditedTrace) -> set[object]:
+    """Return the IDs of a trace's jobs, without those at its start, which an earlier period may have left running."""
+    jobs = build_trace(*trace).workloads
+    arrivals = column(jobs, "t_submit")
+    return set(jobs["workload_id"].filter(arrivals > arrivals.min()).to_pylist())
 
 
 def _arrivals(spec: Any) -> str:

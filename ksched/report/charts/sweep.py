@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.estimates import OBJECTIONS
 from ksched.report.analysis.grid import joined
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
@@ -27,8 +29,9 @@ from ksched.report.page.headlines import (
     rows_of,
 )
 from ksched.report.page.numbers import has_typical, scale
+from ksched.report.page.terms import is_resampled
 
-COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "less_work"]
+COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "objection", "less_work"]
 
 
 def swept_axes(comparison: Comparison) -> list[str]:
@@ -41,9 +44,9 @@ def swept_axes(comparison: Comparison) -> list[str]:
 
 def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.DataFrame:
     """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
-    value of ``axis``, ``y`` the baseline's mean plus the mean paired difference, ``lo`` and ``hi`` its interval (equal
+    value of ``axis``, ``y`` the baseline's mean plus the typical change, ``lo`` and ``hi`` its interval (equal
     to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
-    ``less_work`` where it did less work than another.
+    ``objection`` where one withholds its verdict, and ``less_work`` where it did less work than another.
 
     The interval is that of the change in the tables, so read it against the baseline it was paired with.
     """
@@ -71,17 +74,23 @@ def _point(comparison: Comparison, policy: str, workload: str, column: Column) -
     key = (workload, column.metric, column.part)
     base, own = comparison.mean(comparison.baseline, *key), comparison.mean(policy, *key)
     if policy == comparison.baseline:
-        return None if math.isnan(base) else (base, base, base, 1, own, "baseline")
+        return None if math.isnan(base) else (base, base, base, 1, own, "baseline", 0)
     row = comparison.row(policy, *key)
     if row is None or math.isnan(base):
         return None
+    has_objection = str(row["note"]).startswith(OBJECTIONS)
     y = low = high = base + row["diff"]
-    if has_typical(row):
+    if has_typical(row) and not has_objection and not _mostly_ties(row):
         unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
         y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
     if min(row["value"], row["baseline"], y) >= 0:
         low = max(low, 0.0)
-    return y, low, high, 0, own, str(row["verdict"])
+    return y, low, high, 0, own, str(row["verdict"]), int(has_objection)
+
+
+def _mostly_ties(row: Mapping[str, Any]) -> bool:
+    """Return whether the typical change, which drops ties, describes at most half of the replicates."""
+    return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
 
 
 def differing(frame: pd.DataFrame, columns: Sequence[Column]) -> list[Column]:
@@ -120,7 +129,7 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         title = heading(comparison, column, marked=False)
         suffix = chosen.suffix.strip() or unit
         panels.append(
-            selected[["line", "x", "baseline", "verdict", "less_work"]]
+            selected[["line", "x", "baseline", "verdict", "objection", "less_work"]]
             .assign(**{name: selected[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
             .assign(panel=title if title.endswith(suffix) else f"{title} ({suffix})")
         )
@@ -148,6 +157,10 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     if ringed:
         ring = {"size": 260, "color": VERDICT_COLOURS["incomparable"]}
         layers.append(mark("point", ring, where="datum.less_work", x=x, y=y))
+    boxed = bool(data["objection"].any())
+    if boxed:
+        box = {"shape": "square", "size": 260, "color": VERDICT_COLOURS["incomparable"]}
+        layers.append(mark("point", box, where="datum.objection", x=x, y=y))
     spec = chart(data, layers, 170, panels="panel", independent="y")
     spec["resolve"]["axis"] = {"x": "independent"}
     marked = f"Diamond and dashed line: the baseline, {comparison.baseline}."
@@ -156,6 +169,8 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
         marked = f"Every point is paired with {comparison.baseline}{place}."
     if ringed:
         marked += " A ringed point did less work than another and cannot be the best."
+    if boxed:
+        marked += " A boxed point has no verdict because of an objection, which the table of all metrics states."
     caption = f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean. {marked}"
     return [Figure(f"sweep-{axis}", f"Sweep of {axis}", caption, spec)]
 

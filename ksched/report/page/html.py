@@ -25,12 +25,12 @@ from ksched.report.page.headlines import (
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import describe_workload, describe_workloads, policy_descriptions, table_notes
 from ksched.report.page.sections.explanation import explanation
-from ksched.report.page.tables import COLUMNS as METRIC_COLUMNS
 from ksched.report.page.tables import (
     Cell,
     Matrix,
     Section,
     job_counts,
+    metric_headers,
     metric_rows,
     policy_table,
     whole,
@@ -101,7 +101,7 @@ def render(
             for w in comparison.workloads
         ],
         many=multiple,
-        columns=METRIC_COLUMNS,
+        columns=metric_headers(comparison),
         whole=whole(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),

@@ -216,7 +216,7 @@ def _answer(comparison: Comparison) -> str:
         others = f" Significantly better than {comparison.baseline}: {listed(beats)}." if beats else ""
         return f"No winner in {name}: the jobs that are not measured offset the lead.{others}"
     if ahead.best == comparison.baseline or comparison.baseline in ahead.equal:
-        answer = _baseline_ahead(comparison, column, ahead) + _typical_gains(comparison, workload, column)
+        answer = _baseline_ahead(comparison, column, ahead) + _objections(comparison, workload, column)
         undecided = cell(comparison, ahead.open[0], workload, column) if ahead.open else None
         return answer + resolution(comparison, undecided) if undecided else answer
     answer = _policy_ahead(comparison, workload, column, ahead)
@@ -240,18 +240,20 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     return f"{wording}.{_unproven(ahead, f'The lead of {baseline}', {p: p for p in ahead.open})}"
 
 
-def _typical_gains(comparison: Comparison, workload: str, column: Column) -> str:
-    """Name the policies that gain in a typical replicate, although the baseline leads."""
-    rows = (cell(comparison, policy, workload, column) for policy in comparison.policies[1:])
-    return "".join(
-        f" {row['policy']} is better in {row['n_better']} of {row['n']} {comparison.replicate_name}s, but "
-        f"{str(row['note']).partition(';')[0]}."
-        for row in rows
-        if row
-        and significance(row) is Significance.CONTRADICTED
-        and not is_resampled(row)
-        and row["n_better"] > row["n_worse"]
-    )
+def _objections(comparison: Comparison, workload: str, column: Column) -> str:
+    """State the significant changes that have no verdict, where the baseline leads."""
+    text = ""
+    for policy in comparison.policies[1:]:
+        row = cell(comparison, policy, workload, column)
+        if row is None or significance(row) is not Significance.CONTRADICTED:
+            continue
+        objection = str(row["note"]).partition(";")[0]
+        if is_resampled(row):
+            text += f" The change of {policy} is {change(row)}, but {objection}."
+        elif row["n_better"] > row["n_worse"]:
+            wins = f"{row['n_better']} of {row['n']} {comparison.replicate_name}s"
+            text += f" {policy} is better in {wins}, but {objection}."
+    return text
 
 
 def _unproven(ahead: Leaders, subject: str, rivals: Mapping[str, str]) -> str:

@@ -12,7 +12,15 @@ import pandas as pd
 from ksched.report.analysis.comparison import UNDER_BOTH, Comparison
 from ksched.report.charts.figure import Figure
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, cell, column_scale, headline_columns, value_text, work_mark
+from ksched.report.page.headlines import (
+    Column,
+    cell,
+    column_scale,
+    headline_columns,
+    is_all_resampled,
+    value_text,
+    work_mark,
+)
 from ksched.report.page.numbers import Scale, change, has_typical, p_text, scale
 from ksched.report.page.terms import VERDICT_NAMES, caveat, display_name, replicate_counts
 
@@ -196,6 +204,13 @@ class MetricRows:
     rows: list[list[str]]
 
 
+def metric_headers(comparison: Comparison) -> list[str]:
+    """Return the headers of the table of all metrics. A recorded trace has its own change, and no count of wins."""
+    if not is_all_resampled(comparison):
+        return list(COLUMNS)
+    return [name.removeprefix("typical ") for name in COLUMNS if name != "better/tied/worse"]
+
+
 def whole(comparison: Comparison) -> bool:
     """Test whether all metrics fit on the page."""
     return len(comparison.frame) <= MOST_ROWS
@@ -223,8 +238,9 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
         rows = _rows(comparison, workload, (metric, part), shown)
         found.append(MetricRows(f"{title}{unit}{tested}", definition.meaning, rows))
     above = ""
+    width = len(metric_headers(comparison))
     for row in (row for one in found for row in one.rows):
-        note = row[-1] if len(row) == len(COLUMNS) else ""
+        note = row[-1] if len(row) == width else ""
         if note and note == above:
             row[-1] = "as above"
         above = note
@@ -241,17 +257,19 @@ def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Sc
         if row is None:
             rows.append([policy, shown.plain(comparison.mean(policy, workload, *key)), base])
         else:
-            rows.append([policy, shown.plain(row["value"]), shown.plain(row["baseline"]), *_statistics(row, shown)])
+            statistics = _statistics(row, shown, with_counts=not is_all_resampled(comparison))
+            rows.append([policy, shown.plain(row["value"]), shown.plain(row["baseline"]), *statistics])
     return rows
 
 
-def _statistics(row: Mapping[str, Any], shown: Scale) -> list[str]:
+def _statistics(row: Mapping[str, Any], shown: Scale, *, with_counts: bool) -> list[str]:
+    counts = [replicate_counts(row)] if with_counts else []
     relative = Scale(1.0, 2 if abs(row["relative"]) < 1 else 1, "")
     return [
         shown.signed(row["diff"]),
         relative.signed(row["relative"]),
         change(row, shown) if has_typical(row) else "",
-        replicate_counts(row),
+        *counts,
         *(p_text(row[p]) for p in ("p_typical", "p_holm")),
         "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]],
         str(row["note"]),

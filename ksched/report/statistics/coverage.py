@@ -100,7 +100,8 @@ def draw_coverage(queue: str, pair: str, n: int, *, rounds: int, seed: int) -> C
     def covered(intervals: Sequence[tuple[float, float]], value: float) -> float:
         return sum(low <= value <= high for low, high in intervals) / rounds
 
-    return Coverage(covered(student, mean), covered(ranks, typical), 1 - covered(ranks, 0.0))
+    significant = sum(low > 0 or high < 0 for low, high in ranks) / rounds
+    return Coverage(covered(student, mean), covered(ranks, typical), significant)
 
 
 @dataclass(frozen=True)
