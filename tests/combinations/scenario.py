@@ -133,6 +133,8 @@ class Scenario:
             "trace": {"path": "trace", "replay": self.replay},
             "cluster": self.cluster,
         }
+        if self.rival is not None:
+            experiment["focus"] = ["rival"]
         if self.windowed:
             axes["seed"] = [1]
             experiment["trace"]["replicates"] = {"starts": ["0s"], "length": f"{WINDOW_S}s", "separate": True}

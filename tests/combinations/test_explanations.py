@@ -9,6 +9,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.report.analysis.bounds import lower_bounds
 from ksched.report.analysis.causes import SPLIT
+from ksched.report.page.focus import focus_finding
 from ksched.report.page.sections.explanation import bounds_of, explanation
 
 from .features import FEATURES, draw_features, draw_scenario
@@ -68,3 +69,5 @@ def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
     for metric, bound in bounds_of(comparison, workload).items():
         assert not any(comparison.mean(policy, workload, metric) < bound - 1e-6 for policy in comparison.policies)
     assert "nan" not in " ".join(explanation(comparison))
+    finding = focus_finding(comparison)
+    assert finding.startswith("rival ") and "nan" not in finding

@@ -9,6 +9,7 @@ import pytest
 
 import ksched
 from ksched.inspection.reopen import find_run
+from ksched.report.analysis.estimates import FEW_BLOCKS
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.test_inspection import command
 
@@ -22,9 +23,12 @@ def run_of(policy, draw):
     return find_run(RESULTS, axes={"policy": policy, "seed": str(draw)})
 
 
-def test_the_report_has_every_run_with_the_figures_it_had(tmp_path):
+def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_path):
     results = shutil.copytree(RESULTS, tmp_path / "results")
-    assert "shortest-first" in command("report", results)
+    text = " ".join(command("report", results).split())
+    assert "shortest-first" in text and FEW_BLOCKS in text
+    verdicts = pd.read_csv(results / "report" / "tables" / "comparison.csv")["verdict"]
+    assert set(verdicts) == {"untested", "equal"}
     assert "<svg" in (results / "report" / "index.html").read_text("utf-8")
     keys = ["run_id", "metric", "part"]
     then = pd.read_csv(FOLDER / "per_run.csv", dtype=dict.fromkeys(keys, "str"))

@@ -15,7 +15,7 @@ from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
-from ksched.experiments.of_trace import experiment_of_trace
+from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.framework.kubernetes.version import known_versions
 from ksched.traces import from_jobs, write_trace
@@ -138,7 +138,7 @@ def test_a_policy_of_an_experiment_is_selected_by_name_and_axis(tmp_path):
 @pytest.mark.parametrize("limit", [{}, {"time_limit": 200}])
 def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
     write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
-    policies = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", replicate=2)[0])["axes"]["policy"]
+    policies = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])["axes"]["policy"]
     assert len(policies) == 6
     for name, keys in policies.items():
         keys["plugins"].remove("GpuShare")
@@ -155,7 +155,7 @@ def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
 )
 def test_compare_adds_the_queue_policies_for_the_estimates_of_a_trace(tmp_path, limit, estimates, backfill, shortest):
     write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
-    experiment = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", replicate=2)[0])
+    experiment = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])
     assert experiment["trace"]["replay"] == {"estimates": estimates}
     assert list(experiment["axes"]["policy"].items())[3:] == [
         ("fcfs", {"plugins": ["Fifo", "GpuShare"], "args": {"Fifo": {"headOfLine": True}}}),

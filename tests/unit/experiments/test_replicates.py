@@ -6,6 +6,7 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
 from ksched.experiments.inline import Inputs
+from ksched.experiments.of_trace import TraceStudy
 from ksched.runs.source import trace_of
 from ksched.traces import from_jobs, write_trace
 from ksched.traces.replicates import suggest_replicates
@@ -95,7 +96,10 @@ def test_windows_are_suggested_only_for_enough_jobs(shape, expected):
     assert suggest_replicates(steady(*shape), 12) == (expected and {"windows": expected})
 
 
-@pytest.mark.parametrize(("shape", "seeds"), [((50,), 12), ((49,), 3), ((400, 0), 3), ((3001,), 8)])
-def test_a_bare_trace_has_draws_if_it_is_small_and_otherwise_windows(shape, seeds, tmp_path):
+@pytest.mark.parametrize(
+    ("shape", "draws", "seeds"),
+    [((50,), None, 12), ((49,), None, 9), ((400, 0), None, 9), ((3001,), None, 12), ((400,), 0, 8), ((50,), 0, 1)],
+)
+def test_a_bare_trace_has_draws_if_it_can_and_windows_on_request(shape, draws, seeds, tmp_path):
     write_trace(steady(*shape), tmp_path)
-    assert len(load_experiment(tmp_path, replicate=True).axes["seed"].values) == seeds
+    assert len(load_experiment(tmp_path, study=TraceStudy(draws=draws)).axes["seed"].values) == seeds

@@ -49,7 +49,9 @@ def invented(
     grid = SimpleNamespace(of=lambda workload: [], continuous=(), resampled={}, baseline=policies[0])
     estimates = _estimates(grid, known, frame, Collected())
     return Comparison(
-        results=SimpleNamespace(experiment={}, finished=[run], failed=(), planned=1, stopped="", question=question),
+        results=SimpleNamespace(
+            experiment={}, plan={}, finished=[run], failed=(), planned=1, stopped="", question=question
+        ),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
         frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,

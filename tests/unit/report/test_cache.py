@@ -47,11 +47,11 @@ def test_metrics_of_ones_own_may_read_anything() -> None:
 
 
 def test_the_chart_library_is_bundled_once_unless_its_file_is_damaged(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "ksched"))
     monkeypatch.setattr("vl_convert.javascript_bundle", iter(["first", "second", "third"]).__next__)
     assert chart_library() == chart_library() == "first"
     (file,) = (tmp_path / "ksched").iterdir()
     file.write_bytes(file.read_bytes()[:-1])
     assert chart_library() == "second"
-    monkeypatch.setenv("XDG_CACHE_HOME", str(file))  # not a directory, so nothing can be written
+    monkeypatch.setenv("KSCHED_CACHE", str(file))  # not a directory, so nothing can be written
     assert chart_library() == "third"

@@ -57,7 +57,8 @@ CHANGES = [
     ("12.0 s higher", "+12.0 s [+1.0, +23.0]", fact(*WAIT, 12, 0, 1, 23, "worse")),
     ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", is_relative=False)),
     ("80% lower", "−30.0% [−90.0, +10.0]", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=-30)),
-    ("80% lower", "−80.0%", fact(*WAIT, 2, 10, -9, 0, "undecided", typical=0)),
+    ("80% lower", "0.0% [−90.0, +10.0]", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=0)),
+    ("80% lower", "−80.0%", fact(*WAIT, 2, 10, NAN, NAN, "undecided", typical=-95)),
     ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
     ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
 ]

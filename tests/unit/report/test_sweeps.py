@@ -1,19 +1,22 @@
-"""The figure of a sweep: metrics against an axis of numbers, with the intervals of the paired differences."""
+"""The figure of a sweep: metrics against an axis of numbers, with the intervals of the typical changes."""
 
 from __future__ import annotations
 
 import io
 import json
+from dataclasses import replace
 from pathlib import Path
 
+import numpy as np
 import pandas as pd
 import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
-from ksched.report.charts.sweep import sweep, swept_axes
+from ksched.report.charts.sweep import sweep, sweeps, swept_axes
 from ksched.report.page.headlines import Column
 
 from .fabricated import Effect, Plan, fabricate
+from .invented import invented
 
 pytestmark = pytest.mark.slow
 
@@ -47,15 +50,34 @@ def swept(weights: Path) -> Comparison:
     return compare(open_results(weights))
 
 
-def test_a_point_is_the_baseline_plus_the_paired_difference(swept: Comparison) -> None:
+def test_with_few_seeds_a_point_is_the_mean_without_an_interval(swept: Comparison) -> None:
     frame = sweep(swept, "weight", [SCHEDULED])
     base = swept.mean("0", "demo", "scheduled_pods")
     assert frame["x"].tolist() == [0.0, 1.0, 20.0] and frame["baseline"].tolist() == [1, 0, 0]
     for point in frame.itertuples():
-        row = swept.row(f"{point.x:g}", "demo", "scheduled_pods") or {"diff": 0.0, "lo": 0.0, "hi": 0.0}
-        expected = (base + row["diff"], base + row["lo"], base + row["hi"])
+        row = swept.row(f"{point.x:g}", "demo", "scheduled_pods") or {"diff": 0.0}
+        expected = (base + row["diff"],) * 3
         assert (point.y, point.lo, point.hi) == pytest.approx(expected)
         assert point.own == pytest.approx(swept.mean(f"{point.x:g}", "demo", "scheduled_pods"))
+
+
+def test_a_point_shows_the_typical_change_unless_that_misleads() -> None:
+    base = 100.0 + np.arange(20)
+    waits = {
+        "0": base,
+        "1": base * np.repeat([0.4, 0.9], 10),
+        "2": base * np.repeat([0.1, 50], [18, 2]),  # the means point the other way
+        "3": base * np.repeat([0.1, 1], [6, 14]),  # mostly ties
+    }
+    comparison = invented({weight: {"job_wait_mean": values} for weight, values in waits.items()})
+    comparison.results.axes = {"weight": list(waits)}
+    comparison = replace(comparison, cells={(weight, "demo"): {"weight": weight} for weight in waits})
+    frame = sweep(comparison, "weight", [Column("job_wait_mean", "", "")])
+    # Of the 210 Walsh averages, 55 are 0.4, 100 are 0.6 and 55 are 0.9. The interval leaves out 52 at each end.
+    assert frame[["lo", "y", "hi"]].iloc[1].tolist() == pytest.approx(base.mean() * np.array([0.4, 0.6, 0.9]))
+    assert frame["y"].tolist()[2:] == pytest.approx([waits["2"].mean(), waits["3"].mean()])
+    assert frame["objection"].tolist() == [0, 0, 1, 0]
+    assert "boxed" in sweeps(comparison)[0].caption
 
 
 def test_the_figure_holds_the_numbers_and_marks_the_baseline(swept: Comparison) -> None:

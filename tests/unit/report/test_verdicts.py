@@ -1,43 +1,32 @@
 """When simulated policies get a verdict, and what is stated beside it."""
 
 import io
+import re
 
 import numpy as np
 import pandas as pd
 import pytest
 from rich.console import Console
+from scipy import stats
 
 import ksched
-from ksched.report.analysis.estimates import NOT_ON_TRACE, OPPOSITE_MEANS
+from ksched.report.analysis.estimates import FEW_INCIDENTS, FEW_USERS, OPPOSITE_DRAWS, OPPOSITE_MEANS
 from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html, summary
 from ksched.report.page.screen import one_screen
 from ksched.report.page.sections.explanation import bounds_of, cause, gap_closed
+from ksched.report.page.tables import metric_headers, metric_rows
 from ksched.report.page.terms import display_name
 from ksched.traces import from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
+
+from .invented import invented
 
 pytestmark = pytest.mark.slow
 NODE = [{"name": "n0", "cpu": 4, "mem_gb": 64}]
 QUIET = {"jobs": 1, "progress": False}
 REPLAY = {"expand": "pods", "estimates": "run-time"}
 POLICIES = {"fifo": "Fifo", "sjf": "ShortestJobFirst"}
-
-
-class Gambler:
-    """Shortest job first, but nothing starts for a day once a job of 77 s has arrived twice."""
-
-    name = "Gambler"
-
-    def __init__(self):
-        self.seen = set()
-
-    def plan_jobs(self, plan, jobs, nodes):
-        self.seen |= set(jobs.submit_s[jobs.estimate_s == 77].tolist())
-        if len(self.seen) > 1 and plan.now_s < 86_400:
-            plan.wake_at(86_400)
-        else:
-            plan.fill(np.argsort(jobs.estimate_s, kind="stable"))
 
 
 def queue(count=48, **columns):
@@ -56,19 +45,22 @@ def wait_row(comparison):
 
 
 def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
-    jobs = queue(24)
-    jobs.loc[10, "run"] = 77
-    trace, seeds = from_jobs(jobs, NODE), {False: [], True: []}
-    for draw in range(1, 41):
-        run_us = edit_trace(trace, TraceEdits(draw=draw)).pods["run_us"].to_pylist()
-        seeds[run_us.count(77_000_000) > 1].append(draw)
-    keys = {"primary": ["job_wait_mean"], "replicates": {"draws": 40}, "seed": seeds[False][:18] + seeds[True][:2]}
-    comparison = evaluate({"fifo": "Fifo", "gambler": Gambler}, jobs, **keys).comparison
-    row, pairs = wait_row(comparison), comparison.pairs.query("metric == 'job_wait_mean'")
-    assert (row["n_better"], row["n_worse"]) == (18, 2) and pairs["diff"].mean() > 1000
-    assert row["diff"] < 0 and row["typical_hi"] < 0 and row["p_holm"] < 0.05
+    waits = 100.0 + np.arange(20)
+    gambled = waits * np.repeat([0.9, 200], [18, 2])
+    comparison = invented({"fifo": {"job_wait_mean": waits}, "gambler": {"job_wait_mean": gambled}})
+    row = wait_row(comparison)
+    assert (row["n_better"], row["n_worse"]) == (18, 2)
+    assert row["diff"] > 1000 and row["typical_hi"] < 0 and row["p_holm"] < 0.05
     assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_MEANS)
-    assert summary.finding(comparison).startswith("No winner")
+    assert OPPOSITE_MEANS in summary.finding(comparison) and "does best" not in summary.finding(comparison)
+
+
+def test_enough_replicates_that_mostly_tie_are_not_called_too_few():
+    waits = 100.0 + np.arange(12)
+    lower = waits * np.repeat([0.5, 1], [3, 9])
+    comparison = invented({"fifo": {"job_wait_mean": waits}, "it": {"job_wait_mean": lower}})
+    assert (wait_row(comparison)["verdict"], wait_row(comparison)["p_typical"]) == ("undecided", 2 / 2**3)
+    assert "tied in 9" in summary.finding(comparison) and "too few" not in summary.finding(comparison)
 
 
 class Superstitious:
@@ -83,14 +75,44 @@ class Superstitious:
         plan.fill(np.argsort(self.sign * jobs.estimate_s, kind="stable"))
 
 
-def test_a_verdict_needs_the_sign_of_the_trace_itself():
+def test_a_change_that_the_draws_reverse_has_no_verdict():
     jobs, keys = queue(), {"primary": ["job_wait_mean"], "replicates": {"draws": 10}}
     jobs.loc[0, "run"] = 77
-    comparison = evaluate({"fifo": "Fifo", "it": Superstitious}, jobs, **keys).comparison
+    trace = from_jobs(jobs, NODE)
+    drawn = {draw: edit_trace(trace, TraceEdits(draw=draw, blocks=7)).pods for draw in range(1, 11)}
+    seeds = [draw for draw, pods in drawn.items() if pods["run_us"][0].as_py() != 77_000_000]
+    comparison = evaluate({"fifo": "Fifo", "it": Superstitious}, jobs, seed=seeds[:6], **keys).comparison
     row = wait_row(comparison)
-    assert row["diff"] > 0 > row["typical_hi"] and row["p_holm"] < 0.05
-    assert row["verdict"] == "undecided" and row["note"].startswith(NOT_ON_TRACE)
-    assert NOT_ON_TRACE in summary.finding(comparison) and "it does best" not in summary.finding(comparison)
+    assert row["typical_lo"] > 0 and row["n_better"] > 5 and row["p_holm"] < 0.05
+    assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_DRAWS)
+    assert OPPOSITE_DRAWS in summary.finding(comparison) and "does best" not in summary.finding(comparison)
+
+
+@pytest.mark.parametrize(
+    ("incidents", "verdict"), [(1, "undecided"), (2, "undecided"), (3, "undecided"), (12, "better")]
+)
+def test_a_few_incidents_give_no_verdict(incidents, verdict):
+    """Jobs wait only in bursts of three, each of which has the same ratio of waits."""
+    rows = [(10_000 * number, 100) for number in range(12)]
+    for number in range(0, 12, 12 // incidents):
+        rows += [(10_000 * number + 1, 1000), (10_000 * number + 2, 10)]
+    jobs = pd.DataFrame(sorted(rows), columns=["submit", "run"]).assign(cpu=4, mem_gb=1)
+    comparison = evaluate(POLICIES, jobs, primary=["job_wait_mean"], replicates={"draws": 6}).comparison
+    row = wait_row(comparison)
+    assert row["relative"] == pytest.approx(-100 * 990 / 1197)
+    assert row["verdict"] == verdict
+    assert ("does best" in summary.finding(comparison)) == (verdict == "better")
+    if incidents == 3:
+        assert row["p_holm"] < 0.05 and FEW_INCIDENTS in summary.finding(comparison)
+
+
+@pytest.mark.parametrize("users", [6, 7])
+def test_draws_of_users_need_seven_of_them(users):
+    jobs = queue(21, user=[f"u{number % users}" for number in range(21)])
+    replicates = {"draws": 6, "resample": "users"}
+    comparison = evaluate(POLICIES, jobs, primary=["job_wait_mean"], replicates=replicates).comparison
+    assert (wait_row(comparison)["verdict"] == "untested") == (users < 7)
+    assert (FEW_USERS in summary.finding(comparison)) == (users < 7)
 
 
 @pytest.fixture(scope="module")
@@ -100,17 +122,30 @@ def eight_draws():
 
 def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):
     row = wait_row(eight_draws)
-    assert (row["verdict"], row["n_better"], row["p_typical"]) == ("better", 8, 2 / 2**8)
+    pairs = eight_draws.pairs.query("metric == 'job_wait_mean'")
+    error = np.log(pairs["value"] / pairs["baseline"]).std() * np.sqrt(7 / 6)
+    assert (row["verdict"], row["n_better"], row["typical"]) == ("better", 8, pytest.approx(row["relative"]))
+    assert row["p_typical"] == pytest.approx(2 * stats.t.cdf(np.log(row["value"] / row["baseline"]) / error, 6))
     assert eight_draws.row("sjf", eight_draws.workloads[0], "job_wait_p99")["verdict"] == "worse"
-    assert "sjf does best" in summary.finding(eight_draws) and "resampled" in summary.finding(eight_draws)
+    assert "sjf does best" in summary.finding(eight_draws) and "bootstrap" in summary.finding(eight_draws)
+
+
+def test_the_draws_of_a_trace_are_never_counted_as_wins(eight_draws):
+    console = Console(width=1000, file=io.StringIO())
+    console.print(one_screen(eight_draws, 1000))
+    page = re.sub(r"(?s)<script.*?</script>", "", html.render(eight_draws, {}))
+    for text in (console.file.getvalue(), page, main_table(eight_draws)):
+        assert not re.findall(r"in\s\d+\sof\s\d+\sdraws|\b\d/\d/\d\b|/tie[sd]/|typical change", text)
+    rows = [row for metric in metric_rows(eight_draws, eight_draws.workloads[0]) for row in metric.rows]
+    assert max(map(len, rows)) == len(metric_headers(eight_draws))
 
 
 @pytest.mark.parametrize(
     ("gap", "by", "parts"),
     [
-        (300, "days", "blocks of 60.0 min"),  # 48 jobs in four hours
-        (9_000, "days", "blocks of 1 day"),  # in five days
-        (21_600, "days", "blocks of 3 days"),  # in twelve days
+        (300, "days", "blocks of 34.3 min"),  # 48 jobs in four hours
+        (12_600, "days", "blocks of 1 day"),  # in seven days
+        (37_800, "days", "blocks of 3 days"),  # in 21 days
         (300, "users", "users"),
     ],
 )
@@ -120,7 +155,7 @@ def test_the_finding_names_what_was_resampled(gap, by, parts):
     console = Console(width=1000, file=io.StringIO())
     console.print(one_screen(result.comparison, 1000))
     for text in (console.file.getvalue(), html.render(result.comparison, {})):
-        assert f"2 workloads resampled from its {parts}." in text.replace("\u00a0", " ")
+        assert f"2 bootstrap draws of its {parts}." in text.replace("\u00a0", " ")
 
 
 def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():

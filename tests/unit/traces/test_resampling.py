@@ -9,6 +9,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
+from ksched.report.analysis.estimates import TUNED_ON_TRACE
 from ksched.traces import from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 
@@ -158,7 +159,7 @@ def test_the_headline_is_the_trace_itself_and_the_pairs_are_its_draws(folder, wa
     assert [found["baseline"], found["value"]] == pytest.approx(jobs.groupby("policy")["wait_s"].mean().tolist())
     assert (found["n"], found["n_better"], found["verdict"]) == (6, 6, "better") and np.isnan(found["lo"])
     if warm_up is None:
-        third = row(plain | {"edit": {"draw": 3}})[1]
+        third = row(plain | {"edit": {"draw": 3, "blocks": 7}})[1]
         pairs = result.comparison.pairs.query("metric == 'job_wait_mean'").set_index("seed")
         assert list(pairs.index) == [*"123456"] and pairs["diff"]["3"] == pytest.approx(third["diff"])
 
@@ -187,10 +188,11 @@ def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     assert (waits(results) == waits(sweep.results)) == ("0" in seeds)
 
 
-@pytest.mark.release
-def test_until_replays_the_trace_itself_and_stops_early(folder, sweep, tmp_path):
+@pytest.mark.slow
+def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path):
     path = written(folder, "many.yaml", fragment(folder, draws=30))
-    command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=100%")
+    text = command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=1%", "--no-figures")
+    assert "not reached" in text and "only a longer trace" in text
     results = ksched.open_results(tmp_path / "out")
     assert sorted({run.seed for run in results.finished}) == list(range(11))
     assert waits(results) == waits(sweep.results)
@@ -203,18 +205,34 @@ def test_an_objective_averages_the_draws(folder, sweep):
         assert objective("ShortestJobFirst").value == pytest.approx(pairs["value"].mean())
 
 
-@pytest.mark.slow
-def test_a_search_trains_on_some_draws_and_is_judged_on_the_others_and_the_trace(folder, tmp_path):
+def tuning_file(folder, train, trace=None, **axes):
     pytest.importorskip("optuna", reason="needs the extra tune")
     policies = {
         "fifo": "Fifo",
         "sjf": {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"headOfLine": "${strict}"}}},
     }
-    search = {"arguments": {"strict": [False, True]}, "goal": "job_wait_mean", "trials": 2, "train": {"seed": [5, 6]}}
-    path = written(folder, "tune.yaml", axes={"policy": policies, "seed": [1, 2]}, tune=search)
+    search = {"arguments": {"strict": [False, True]}, "goal": "job_wait_mean", "trials": 2, "train": train}
+    return written(folder, "tune.yaml", trace, axes={"policy": policies, **axes}, tune=search)
+
+
+@pytest.mark.slow
+def test_a_search_on_other_draws_of_the_same_trace_gets_no_verdict(folder, tmp_path):
+    path = tuning_file(folder, {"seed": [7, 8]}, fragment(folder, draws=8), seed=[1, 2, 3, 4, 5, 6])
     tuned = ksched.tune(path, tmp_path / "out", jobs=1)
-    assert {run.seed for run in ksched.open_results(tuned.search).finished} == {5, 6}
-    assert {run.seed for run in tuned.sweep.results.finished} == {0, 1, 2} and tuned.trials["job_wait_mean"].max() < 0
+    assert {run.seed for run in ksched.open_results(tuned.search).finished} == {7, 8}
+    assert {run.seed for run in tuned.sweep.results.finished} == set(range(7))
+    assert tuned.trials["job_wait_mean"].max() < 0
+    row = ksched.compare(tuned.sweep.results).frame.query("metric == 'job_wait_mean'").iloc[0]
+    assert row["p_holm"] < 0.05 and row["verdict"] == "undecided" and row["note"].startswith(TUNED_ON_TRACE)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("begin", "is_seen"), [("500s", True), ("1000s", False)])
+def test_a_search_is_held_out_only_from_a_period_with_other_jobs(folder, tmp_path, begin, is_seen):
+    trace = fragment(folder, draws=1)
+    train = {"trace": {"early": trace | {"edit": {"to": "1000s"}}}}
+    tuned = ksched.tune(tuning_file(folder, train, trace | {"edit": {"from": begin}}), tmp_path / "out", jobs=1)
+    assert bool(tuned.sweep.plan.tuned_runs) == is_seen
 
 
 @pytest.mark.slow
@@ -226,6 +244,8 @@ def test_a_capacity_answer_is_that_of_the_trace_itself(folder, sweep):
     point = found.points["fifo"][2]
     assert found.answers["fifo"].value == 2 and len({one.values for one in point.replicates}) == 3
     assert point.overall.values == pytest.approx((wait,))
+    text = " ".join(str(found).split())
+    assert "on the trace itself" in text and "of 3" not in text
 
 
 @pytest.mark.slow

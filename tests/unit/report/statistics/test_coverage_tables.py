@@ -123,8 +123,13 @@ def test_the_command_prints_three_tables(monkeypatch, capsys, arguments, rounds,
 
 
 def test_an_interval_that_ends_at_the_truth_covers_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coverage, "_draws", lambda *_: {"SJF": np.ones(9), "FIFO": np.full(9, 2.0)})
+    assert coverage.draw_coverage("", "SJF", 8, rounds=2, seed=0) == (1, 1, 1)
+
+
+def test_ties_have_no_interval_and_are_not_significant(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(coverage, "_draws", lambda *_: {"SJF": np.ones(9), "FIFO": np.ones(9)})
-    assert coverage.draw_coverage("", "SJF", 8, rounds=2, seed=0) == (1, 1, 0)
+    assert coverage.draw_coverage("", "SJF", 8, rounds=2, seed=0) == (1, 0, 0)
 
 
 def test_the_bootstrap_has_999_resamples_named_after_their_round(monkeypatch: pytest.MonkeyPatch) -> None:

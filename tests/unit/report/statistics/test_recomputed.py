@@ -386,19 +386,19 @@ def test_counted_walsh_averages_equal_the_listed_ones(monkeypatch, n, scale, shi
 
 
 @pytest.mark.parametrize("n", [8, 20])
-@pytest.mark.parametrize("tied", [0, 1, 2, 3, 5, 8])
-def test_the_smallest_p_value_is_that_of_a_sample_in_which_only_ties_dissent(n, tied):
+@pytest.mark.parametrize("tied", [0, 1, 2, 3, 5, 7])
+def test_the_smallest_p_value_is_that_of_a_sample_in_which_all_but_the_ties_agree(n, tied):
     changes = np.append(np.zeros(tied), np.arange(1.0, n - tied + 1))
     best = signed_ranks.typical_change(changes, np.zeros(n))
     mixed = signed_ranks.typical_change(changes * (-1) ** np.arange(n), np.zeros(n))
-    assert mixed.smallest_p == best.p and best.p <= 1 and mixed.tied == tied
+    assert mixed.smallest_p == best.p == 2 / 2 ** (n - tied) and mixed.tied == tied
 
 
 def test_the_typical_change_of_nothing_counts_nothing():
     found = signed_ranks.typical_change([], [])
     assert (found.lower, found.tied, found.higher, found.is_relative) == (0, 0, 0, False)
     assert signed_ranks.typical_change([0.5], [0.25]).estimate == exactly(100)
-    assert signed_ranks.typical_change([1, 3], [3, 3], offset=1).estimate == exactly(100 * (math.sqrt(0.5) - 1))
+    assert signed_ranks.typical_change([1, 3], [3, 3], offset=1).estimate == exactly(-200 / 3)
     assert [signed_ranks.fewest_replicates(alpha=alpha) for alpha in (0.05, 1 / 16, 0.0626)] == [6, 6, 5]
     assert signed_ranks.fewest_replicates() == 6
 
@@ -419,7 +419,7 @@ def test_results_are_immutable(result):
         result.p = 1
 
 
-@pytest.mark.parametrize("changes", [[0, 0, 0, 0, 0.25], [-0.25, 0, 0, 0, 0], [-3, 0, 0, 0, 7], [0] * 5, [2] * 5])
+@pytest.mark.parametrize("changes", [[1, 1, 1, 1, 1.25], [-1.25, -1, -1, -1, -1], [-3, 1, 1, 1, 7], [2] * 5])
 def test_counted_walsh_averages_hit_ties_exactly(monkeypatch, changes):
     monkeypatch.setattr(signed_ranks, "_MOST_EXACT", 4)
     assert signed_ranks.typical_change(changes, [0] * 5).estimate == changes[2]

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -46,9 +47,9 @@ def test_the_interval_holds_the_shifts_that_the_test_does_not_reject(n, confiden
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_ties_and_zeros_count_against_the_leader(seed):
+def test_equal_magnitudes_count_against_the_leader(seed):
     rng = np.random.default_rng(seed)
-    changes = rng.choice([-1.0, 0, 0, 1, 1, 2, 2, 2, 3], 10) * rng.choice([-1, 1])
+    changes = rng.choice([-2.0, -1, 1, 1, 2, 2, 2, 3], 10) * rng.choice([-1, 1])
     sums = np.array(list(itertools.product((0, 1), repeat=10))) @ np.arange(1, 11)
 
     def p_value(shift):
@@ -59,7 +60,20 @@ def test_ties_and_zeros_count_against_the_leader(seed):
 
     found, kept = of_differences(changes), [shift for shift in np.arange(-4, 4, 0.25) if p_value(shift) >= 0.05]
     assert found.p == pytest.approx(p_value(0)) and found.smallest_p <= found.p
-    assert (found.low, found.high, found.tied) == (kept[0], kept[-1], (changes == 0).sum())
+    assert (found.low, found.high) == (kept[0], kept[-1])
+
+
+@pytest.mark.parametrize("tied", [1, 4, 30])
+def test_ties_are_dropped(tied):
+    changes = np.random.default_rng(tied).normal(1, 1, 8)
+    with_ties = of_differences(np.append(changes, np.zeros(tied)))
+    assert with_ties == replace(of_differences(changes), tied=tied)
+    assert with_ties.p == pytest.approx(stats.wilcoxon(changes, method="exact").pvalue)
+
+
+def test_ties_alone_have_no_change():
+    change = of_differences(np.zeros(8))
+    assert change.tied == 8 and np.isnan([change.estimate, change.low, change.p, change.smallest_p]).all()
 
 
 @pytest.mark.parametrize("magnitudes", [[0, 0, 1, 1, 1, 2, 2, 5], [1] * 9, [0, 1, 2, 3, 4, 5, 6, 7, 8]])
@@ -90,7 +104,14 @@ def test_an_outlier_moves_the_interval_continuously():
 def test_ratios_need_positive_values_or_an_offset():
     values, baseline = np.arange(6.0), 2 * np.arange(6.0) + 1
     assert not typical_change(values, baseline).is_relative and typical_change(values, baseline).estimate == -3.5
-    assert typical_change(values, baseline, offset=1).estimate == pytest.approx(-50)
+    logs = np.log([0.01 / 1.01, 1 / 3, 2 / 5, 3 / 7, 4 / 9, 5 / 11])
+    expected = 100 * math.expm1(np.median(walsh_averages(logs)))
+    assert typical_change(values, baseline, offset=1).estimate == pytest.approx(expected)
+
+
+@pytest.mark.parametrize(("value", "baseline", "ratio"), [(0.001, 0.002, 1 / 2), (0, 0.002, 1 / 101), (0, 999, 0.001)])
+def test_only_a_pair_with_a_zero_gets_an_offset(value, baseline, ratio):
+    assert typical_change([value], [baseline], offset=1).estimate == pytest.approx(100 * (ratio - 1))
 
 
 def test_five_pairs_have_an_estimate_but_no_test():

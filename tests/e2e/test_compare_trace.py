@@ -1,0 +1,134 @@
+"""``ksched compare TRACE`` with the user's policy and a load."""
+
+import re
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.experiments import load_experiment, make_plan
+from ksched.experiments.of_trace import TraceStudy
+from ksched.runs.source import trace_of
+from ksched.traces import from_jobs, write_trace
+
+ORDER = """
+class Order:
+    name = "Order"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.fill(jobs.estimate_s.argsort(kind="stable"))
+"""
+PLACE = """
+class Place:
+    name = "Place"
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.free("cpu") < nodes.allocatable("cpu"))
+"""
+OUTPUT = ("-o", "out", "-j", "1", "--no-figures")
+
+
+def write_jobs(name, gap, **columns):
+    run = np.random.default_rng(1).choice([20, 60, 300], 50)
+    jobs = pd.DataFrame({"submit": gap * np.arange(50), "run": run, "cpu": 4, "mem_gb": 1, **columns})
+    write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path(name))
+
+
+@pytest.fixture(autouse=True)
+def files(cli):
+    write_jobs("jobs", 70)
+    for name, text in {"mine": ORDER, "place": PLACE, "both": ORDER + PLACE, "empty": "x = 1"}.items():
+        Path(f"{name}.py").write_text(text)
+
+
+def compare(cli, *words):
+    done = cli("compare", *words, *OUTPUT)
+    assert done.code == 0, done.err
+    return " ".join(done.out.split()), " ".join(done.err.split())
+
+
+@pytest.mark.parametrize(
+    ("given", "studied", "rivals"),
+    [
+        (["mine.py"], ["mine"], ["shortest-oracle"]),
+        (["place.py"], ["place"], ["best-fit"]),
+        (["both.py:Place"], ["Place"], ["best-fit"]),
+        (["mine.py+place.py"], ["mine+place"], ["shortest-oracle+best-fit"]),
+        (["mine.py", "place.py"], ["mine", "place"], ["shortest-oracle", "best-fit"]),
+        (["best-fit"], ["best-fit"], []),
+    ],
+)
+def test_a_policy_meets_the_default_and_a_rival_of_its_kind(given, studied, rivals):
+    experiment = load_experiment("jobs", study=TraceStudy(tuple(given)))
+    assert experiment.axis_values["policy"] == ["default", *studied, *rivals]
+    assert list(experiment.focus) == studied
+
+
+def test_the_rival_is_no_oracle_if_jobs_request_a_run_time():
+    write_jobs("limited", 70, time_limit=400)
+    experiment = load_experiment("limited", study=TraceStudy(("mine.py",)))
+    assert experiment.axis_values["policy"][-1] == "shortest-first"
+
+
+@pytest.mark.parametrize("loads", [(2,), (0.5, 2)])
+def test_a_load_scales_the_arrivals(loads):
+    plan = make_plan(load_experiment("jobs", study=TraceStudy(("best-fit",), loads, draws=0)))
+    last_arrivals = {max(trace_of(spec).workloads["t_submit"].to_pylist()) for spec in plan.selected}
+    assert last_arrivals == {49 * 70e6 / load for load in loads}
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("jobs --policy both.py", "several plugins: Order, Place"),
+        ("jobs --policy empty.py", "no plugin"),
+        ("jobs --policy missing.py", "missing.py"),
+        *((f"jobs --load {load}", "not a positive number") for load in ("0", "-1", "nan", "inf", "high", "1,")),
+        ("it.yaml --load 2", "edit: {load: 2}"),
+        ("it.yaml --policy mine.py", "--policy applies to a trace"),
+        ("it.yaml", "no policy 'other'"),
+    ],
+)
+def test_a_mistake_is_refused_before_any_run(cli, words, message):
+    Path("it.yaml").write_text("name: it\ntrace: jobs\nfocus: [other]\n")
+    done = cli("compare", *words.split(), *OUTPUT)
+    assert done.code == 2 and message in " ".join(done.err.split())
+    assert not Path("out").exists()
+
+
+@pytest.mark.slow
+def test_a_policy_is_judged_edited_and_studied_further(cli):
+    words = ("jobs", "--policy", "mine.py", "--draws", "6")
+    finding, progress = compare(cli, *words)
+    assert finding.startswith("mine is better than default") and "21 runs done" in progress
+    assert re.search(r"Against shortest-oracle \(.*?\), it is equal", finding)
+
+    Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(-jobs.estimate_s)"))
+    finding, progress = compare(cli, *words)
+    assert finding.startswith("mine is worse than default") and "it is worse" in finding
+    assert "7 runs done" in progress and "14 kept" in progress
+
+    Path("elsewhere").mkdir()
+    copied = make_plan(load_experiment(shutil.copy("out/experiment.yaml", "elsewhere")))
+    assert {spec.run_id for spec in copied.selected} == {run.run_id for run in ksched.open_results("out").finished}
+
+
+@pytest.mark.slow
+def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
+    Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
+    finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")
+    assert list(ksched.open_results("out").axes["policy"]) == ["default", "mine", "shortest-remaining-time"]
+    assert finding.startswith("mine against default in mean job wait: no verdict on load 1 and load 2.")
+
+
+@pytest.mark.slow
+def test_if_nobody_waits_the_draws_are_skipped_and_the_advice_helps(cli):
+    write_jobs("idle", 1000)
+    _, progress = compare(cli, "idle", "--policy", "fcfs")
+    assert "no job waits" in progress and "3 runs done" in progress
+    load = re.search(r"--load ([\d.]+)", progress)[1]
+    _, progress = compare(cli, "idle", "--policy", "fcfs", "--load", load, "--draws", "0")
+    assert "no job waits" not in progress
