@@ -257,10 +257,10 @@ class JobRecovery:
             store.changed |= changed
             self._narrow_down(shown, changed, message)
             result = self._empty_plan(now)
-            self._kernel.call_later(_NEXT_PLAN, self._jobs.replan)
+            self._kernel.call_later(_NEXT_PLAN, self._jobs.trigger.replan)
         else:
             if self._suspects:
-                self._kernel.call_later(_NEXT_PLAN, self._jobs.replan)
+                self._kernel.call_later(_NEXT_PLAN, self._jobs.trigger.replan)
         return result
 
     def _show(self, jobs: list[Job]) -> list[Job]:
@@ -285,7 +285,7 @@ class JobRecovery:
 
     def _retry(self, jobs: list[Job]) -> None:
         self._suspects.append(jobs)
-        self._jobs.replan()
+        self._jobs.trigger.replan()
 
     def _empty_plan(self, now: int) -> tuple[JobPlan, JobTable]:
         jobs = JobTable(JobStore(self._store.capacity, self._scheduler.objects), now)

@@ -137,7 +137,7 @@ class GangMembers:
         self._changed(pod)
         self._gangs.record_success(pod, *others)
         if (jobs := self._scheduler.jobs) is not None:
-            jobs.quorum_changed(pod)
+            jobs.events.quorum_changed(pod)
         if pending := self._gangs.pending(pod):
             self._scheduler.progress.version += 1
             self._scheduler.queue.activate(pending)
@@ -162,7 +162,7 @@ class EventHandlers:
         self._gangs = GangMembers(scheduler)
         self._progress = scheduler.progress
         self._has_hints = has_hints
-        self._jobs = scheduler.jobs
+        self._jobs = None if scheduler.jobs is None else scheduler.jobs.events
 
     def _capacity_changed(self) -> None:
         if self._jobs is not None:

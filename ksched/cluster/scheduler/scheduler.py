@@ -288,7 +288,7 @@ class Scheduler:
                 self._next_begin = kernel.call_at(kernel.now, self._begin_cycle, priority=SCHEDULE)
             return
         if self.jobs is not None and not self._busy:
-            self.jobs.resume()
+            self.jobs.trigger.resume()
         wakeup = self.queue.next_wakeup()
         if wakeup is None:
             return
@@ -540,7 +540,7 @@ class Scheduler:
         attempt.cycle.api = None
         self.cache.forget(pod)
         if self.jobs is not None:
-            self.jobs.touch(self.jobs.planner.store.by_pod.get(pod.uid))
+            self.jobs.events.touch(self.jobs.planner.store.by_pod.get(pod.uid))
         if not others_may_fit:
             self._rejected(attempt, status)
         elif not self._has_hints:

@@ -89,7 +89,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.reports.as_attempts = False
             level.reports.on_event.append(partial(self._decided, level.planner.store))
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
-            level.workers, level.planner.store.can_grow = workers, True
+            level.workers.operator = workers
+            level.planner.store.can_grow = True
 
     def _decided(self, store: JobStore, event: JobEvent) -> None:
         job, action, size, plugin, reason, pods = event

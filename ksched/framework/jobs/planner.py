@@ -24,13 +24,16 @@ from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES, job_stage
 from ksched.framework.status import Status
 from ksched.objects import PodDisruptionBudget
-from ksched.tables import NodeView, PodView
+from ksched.tables import NODE, USAGE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.node_columns import Interner
+from ksched.units import SECOND
 
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
 
+PATIENCE = 90 * SECOND
+"""How long a start waits for stopped pods to terminate and to be replaced."""
 _MAX_WARNINGS = 10
 
 
@@ -59,7 +62,7 @@ class Planner:
         logs_completions = any(getattr(policy, "reads_completed_jobs", False) for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
         self.store.can_shrink = self.allocates and not any(getattr(each, "has_quotas", False) for each in policies)
-        self.starting: dict[Job, None] = {}
+        self.starting = self.store.states.starting
         self.leaving: dict[str, Leaving] = {}
         self.reasons: Interner[tuple[str, str]] = Interner()
         """The plugins and messages that jobs have been held with."""
@@ -72,6 +75,7 @@ class Planner:
         self._topology = next((policy for policy in policies if job_stage(policy) == "topology"), None)
         self.has_domains = self._placements is not None or self._topology is not None
         self._now = 0
+        self._planned_for = -1
 
     @property
     def preempts_by_priority(self) -> bool:
@@ -93,6 +97,8 @@ class Planner:
     def plan(self, now: int) -> tuple[JobPlan, JobTable]:
         """Call the policies, unless there are no jobs."""
         self._now = now
+        if self.leaving:
+            self.leaving = {uid: pod for uid, pod in self.leaving.items() if pod.expires > now}
         self.store.sync(now)
         self.reset_room()
         jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
@@ -110,7 +116,27 @@ class Planner:
             plan.fill(plan.order)
         for key, values in plan.memories.items():
             self.store.columns.write_own(key, values)
+        self._planned_for = self._table_version()
         return plan, jobs
+
+    def is_outdated(self) -> bool:
+        """Return whether the node table has changed since the last plan."""
+        return self._planned_for != self._table_version()
+
+    def _table_version(self) -> int:
+        logs = self.capacity.table.logs
+        return logs[USAGE].position + logs[NODE].position
+
+    def fits_now(self, shapes: list[int]) -> bool:
+        """Return whether pods fit on the node table as it is. It must not be called during a plan."""
+        self.room.reset(len(self.store.listed))
+        return self.room.fits(shapes)
+
+    def leave(self, job: Job, pod: PodView, now: int) -> None:
+        """Remove a pod that is being stopped from its job. Plans count on its capacity from now on."""
+        if pod.uid in job.nodes:
+            self.leaving[pod.uid] = Leaving(job.nodes[pod.uid], self.capacity.shape_of(pod), now + PATIENCE)
+        self.store.remove([pod.uid], interrupted=True)
 
     def warn(self, message: str) -> None:
         """Keep one of the first few distinct warnings."""

@@ -167,6 +167,12 @@ class Room:
             totals = self._totals[shapes]
         return totals
 
+    def fits(self, shapes: list[int]) -> bool:
+        """Return whether all of these pods fit."""
+        if shapes and shapes.count(shapes[0]) == len(shapes):
+            return self.total(shapes[0]) >= len(shapes)
+        return len(self.fit(shapes, len(shapes))) == len(shapes)
+
     def fit(self, shapes: list[int], least: int, limits: Int64Array | None = None) -> list[int]:
         """Return :meth:`Capacity.fit`, or possibly no nodes if fewer than ``least`` pods fit."""
         if not shapes or shapes.count(shapes[0]) != len(shapes):

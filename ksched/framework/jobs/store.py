@@ -11,6 +11,7 @@ from ksched.framework.jobs.capacity import Capacity, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.jobs.states import GONE, WAITING, JobStates
 from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
 from ksched.objects import CPU, Node
@@ -47,6 +48,7 @@ class Start(NamedTuple):
 class Job:
     """A gang, or one replica of another workload. Pods are by uid and exclude those that are being deleted."""
 
+    state = WAITING
     curve: ScalingCurve | None = None
     own = 0
     """The number of its own pods, including those that a start waits for."""
@@ -88,6 +90,11 @@ class Job:
         """Return the shapes of its pods at a size."""
         return self.shapes[:size] + self.shapes[:1] * (size - len(self.shapes))
 
+    def missing_shapes(self) -> list[int]:
+        """Return the shapes of the fewest pods with which it can start or grow."""
+        placed = len(self.nodes)
+        return self.shapes_at(max(self.min_size, placed + 1))[placed:]
+
     def held_back(self) -> list[PodView]:
         """List the pods that have not been admitted."""
         if not (self.nodes or self.queued):
@@ -109,6 +116,7 @@ class JobStore:
         self.by_pod: dict[str, Job] = {}
         self.dirty: dict[Job, None] = {}
         self.stalled: set[Job] = set()
+        """The jobs with admitted pods that have no node, which the table's column ``stalled`` marks."""
         self.changed: dict[Job, None] = {}
         """The jobs that changed since the last plan."""
         self._hidden: set[Job] = set()
@@ -125,7 +133,7 @@ class JobStore:
         self.start_overhead_s = 0.0
         self._objects = objects
         self.by_key: dict[Hashable, Job] = {}
-        self._absent: dict[Job, None] = {}
+        self.states = JobStates()
         self.next_id = 0
         self._blank_is_zero = False
         """Whether "" has the code 0 in every text column, so that a new row is right for a job without labels."""
@@ -232,9 +240,8 @@ class JobStore:
             return
         dirty, self.dirty = self.dirty, {}
         for job in dirty:
-            if self._absent:
-                self._absent.pop(job, None)
-            if job.pods or job.start or job.was_interrupted:
+            self.states.pods_changed(job)
+            if job.state is not GONE:
                 self._write(job, now)
                 continue
             if self.completions is not None and not job.unfinished:
@@ -243,8 +250,9 @@ class JobStore:
                 outcome = self.capacity.shape_of(job.template), job.most_pods, now / SECOND, ran_s
                 self.completions.append((*[getattr(row, name) for name in FIXED], *outcome))
             self._drop(job)
-        while len(self._absent) > _MAX_ABSENT:
-            del self._absent[job := next(iter(self._absent))]
+        while len(self.states.absent) > _MAX_ABSENT:
+            job = next(iter(self.states.absent))
+            self.states.move(job, GONE)
             self._drop(job)
 
     def _drop(self, job: Job) -> None:
@@ -295,8 +303,6 @@ class JobStore:
             self.columns.update(row)
         else:
             self._list(job, exists and job not in self._hidden)
-        if not exists:
-            self._absent[job] = None
 
     def _list(self, job: Job, is_listed: bool) -> None:
         """Give a job its row in the table, or take that away."""

@@ -8,6 +8,7 @@ import pytest
 
 from ksched.errors import PluginError
 from ksched.framework.jobs import store as store_module
+from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Start, Successor
 from ksched.framework.jobs.table import JobTable
 from ksched.objects.apis.pod_groups import gang_of
@@ -240,7 +241,7 @@ def test_admitted_pods_count_once_they_have_a_node_and_starting_ones_at_once():
     assert plan.start(0, 2) is False
     bench.store.remove([second.uid], interrupted=False)
     job.start = Start(["n0", "n0"], job.shapes[:2], None, False, 0)
-    bench.planner.starting[job] = None
+    bench.planner.store.states.move(job, STARTING)
     plan, jobs = bench.planner.plan(0)
     assert values(jobs, "size", "admitted", "stalled", "pods") == [[3], [1], [False], [4]]
     assert (jobs.nodes(0).tolist(), plan.room(0).tolist(), bench.store.stalled) == ([1, 0, 0], [2, 3], set())

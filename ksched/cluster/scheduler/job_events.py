@@ -1,0 +1,148 @@
+"""Follow the events of pods in the job store, and ask for the steps that they need."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from typing import TYPE_CHECKING
+
+from ksched.framework.jobs.states import ADMITTED, RUNNING, STALLED
+from ksched.framework.jobs.store import Job
+from ksched.objects import Pod
+from ksched.objects.scaling import WORKER_OF
+from ksched.sim.kernel import Kernel
+from ksched.tables import PodView
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.job_level import JobLevel
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+
+class JobEvents:
+    """The handlers of a job level. ``profiles`` are the scheduler names that have job policies."""
+
+    def __init__(self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, profiles: Container[str]) -> None:
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._profiles = profiles
+        self._planner = level.planner
+        self._store = level.planner.store
+        self._trigger = level.trigger
+        self._workers = level.workers
+        self._attempts = level.reports.attempts
+        self._offered = level.offered
+
+    def add(self, pod: PodView, *others: PodView) -> bool:
+        """Take charge of new pods of one spec, unless they have scheduling gates or a profile without job policies."""
+        spec = pod.info.spec
+        if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
+            return False
+        job = None
+        operator = self._workers.operator
+        if operator is not None and (owner := pod.annotations.get(WORKER_OF)) is not None:
+            job = next((job for job in self._planner.starting if job.id == int(owner)), None)
+            if job is None:  # the start that it was created for has been cancelled
+                operator.delete(pod)
+                return True
+        if pod.gang is not None:
+            job = self._store.add((pod, *others), self._kernel.now, job)
+        else:
+            job = self._store.add((pod,), self._kernel.now, job)
+            for other in others:
+                self.add(other)
+        if spec.node_name:
+            job.nodes[pod.uid] = spec.node_name
+            self._trigger.replan()
+        else:
+            self._trigger.job_arrived(job, pod.priority)
+        return True
+
+    def update(self, old: Pod, new: Pod) -> bool:
+        """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
+        uid = new.metadata.uid or ""
+        node = new.spec.node_name
+        job = self._store.by_pod.get(uid)
+        if job is None:
+            if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
+                self._scheduler.queue.delete(uid)
+            return not node and new.spec.scheduler_name in self._profiles and not new.spec.scheduling_gates
+        if new.metadata.deletion_timestamp is not None:
+            self._store.remove([uid], interrupted=True)
+            self._trigger.replan()
+        elif not node:
+            job.pods[uid] = PodView(new)
+            if old.spec is not new.spec and old.spec != new.spec:
+                self.touch(job)
+            return uid not in job.queued
+        elif not old.spec.node_name:
+            self.bound([PodView(new)])
+        return False
+
+    def bound(self, pods: Sequence[PodView]) -> None:
+        """Note that pods have been bound."""
+        by_pod = self._store.by_pod
+        allocates = self._planner.allocates
+        for pod in pods:
+            uid = pod.uid
+            job = by_pod.get(uid)
+            if job is None:
+                continue
+            is_expected = allocates and uid in job.queued and job.state is not STALLED
+            if not is_expected:
+                self.touch(job)
+            job.nodes[uid] = pod.node_name
+            job.placed = None
+            job.queued.pop(uid, None)
+            if not job.queued and job.state is ADMITTED:
+                self._store.states.move(job, RUNNING)
+
+    def remove(self, pods: Sequence[PodView], *, succeeded: bool = False) -> None:
+        """Forget a pod that has finished or was deleted, or pods of one spec that are known to have ``succeeded``."""
+        interrupted = pods[0].is_leaving
+        if pods[0].gang is not None:
+            only_frees = self._remove_of_job([pod.uid for pod in pods], interrupted, succeeded)
+        else:
+            only_frees = True
+            for pod in pods:
+                only_frees &= self._remove_of_job([pod.uid], interrupted, succeeded)
+        self._offered.clear()
+        if only_frees:
+            self._trigger.capacity_freed()
+        else:
+            self._trigger.replan()
+
+    def _remove_of_job(self, uids: list[str], interrupted: bool, succeeded: bool) -> bool:
+        """Remove pods of one job, and return whether that does nothing but free capacity."""
+        if self._planner.leaving or self._attempts:
+            for uid in uids:
+                self._planner.leaving.pop(uid, None)
+                self._attempts.pop(uid, None)
+        job = self._store.by_pod.get(uids[0])
+        if job is None:
+            return False
+        only_frees = not (interrupted or job.curve) and len(job.nodes) == len(job.pods)
+        if job.submitted and not interrupted:
+            self._workers.pods_finished(job, uids)
+        self._store.remove(uids, interrupted=interrupted, succeeded=succeeded)
+        return only_frees
+
+    def quorum_changed(self, member: PodView) -> None:
+        """Note that a pod of a gang has succeeded."""
+        job = self._store.gang_of(member)
+        if job is None or job.curve or job.queued or len(job.nodes) < len(job.pods):
+            self.touch(job)
+        else:
+            self._store.dirty[job] = None
+            self._trigger.check_capacity()
+
+    def touch(self, job: Job | None) -> None:
+        """Plan again, because a job's quorum or reserved nodes have changed."""
+        if job is None:
+            return
+        self._store.dirty[job] = None
+        if job.state is ADMITTED and self._planner.allocates:
+            self._store.states.move(job, STALLED)
+        self._trigger.replan()
+
+    def replan(self) -> None:
+        """Plan again, because the nodes have changed."""
+        self._trigger.replan()

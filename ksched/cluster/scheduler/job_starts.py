@@ -1,0 +1,243 @@
+"""Start jobs: hand their pods to the scheduling queue, one job at a time, and see where they land."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from functools import reduce
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from ksched.cluster.priorities import PLAN_JOBS
+from ksched.cluster.scheduler.plan_trigger import PLAN
+from ksched.framework import Framework, JobPlan, JobTable
+from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
+from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.planner import PATIENCE
+from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING
+from ksched.framework.jobs.store import Job, Start
+from ksched.sim.kernel import SECOND, Kernel
+from ksched.tables import PodView
+from ksched.tables.arrays import Int64Array
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.job_level import JobLevel
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+
+class JobStarts:
+    """Starts the jobs of a job level.
+
+    Attributes:
+        admitted: The jobs last handed to the queue, with their starts and the uids of those pods.
+    """
+
+    def __init__(self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, frameworks: Sequence[Framework]) -> None:
+        self.admitted: list[tuple[Job, Start, list[str]]] = []
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._planner = level.planner
+        self._store = level.planner.store
+        self._states = level.planner.store.states
+        self._capacity = level.planner.capacity
+        self._reports = level.reports
+        self._trigger = level.trigger
+        self._workers = level.workers
+        self._in_batches = frameworks[0].plan is not None
+        self._limits: dict[str, NodeLimits] = {}
+        for framework in frameworks:
+            planned = framework.plugins.get(PlannedNodes.name)
+            if planned is not None:
+                planned.limits = self._limits
+                planned.labels = self._capacity.required_labels
+
+    def begin(self, job: Job, change: Change, reserves: bool) -> None:
+        """Give a job the capacity for those pods of a change that have no node yet."""
+        rows, shapes = change.placement
+        kept = len(job.nodes)
+        if len(rows) <= kept:
+            return
+        names = self._capacity.table.node_names
+        nodes = [names[row] for row in rows[kept:]]
+        limits = None if change.limits is None else self._by_name(change.limits)
+        self._states.move(job, STARTING)
+        job.start = Start(nodes, shapes[kept:], limits, reserves, self._kernel.now + PATIENCE)
+        if job.curve:
+            self._workers.grow(job, len(rows))
+        if reserves:
+            self._reserve(job, job.start)
+
+    def cancel(self, job: Job) -> None:
+        """Take back the capacity of a job's start, if it has one."""
+        if job.state is STARTING:
+            self._states.rest(job)
+        self._store.dirty[job] = None
+        if job.workers:
+            self._workers.delete(job, keep_placed=True)
+
+    def _cancel_unreserved(self) -> None:
+        for job in [job for job in self._states.starting if job.start and not job.start.is_reserved]:
+            self.cancel(job)
+        self._trigger.require(PLAN)
+
+    def _reserve(self, job: Job, start: Start) -> None:
+        """Keep other jobs off the capacity of a start, until it expires."""
+        job.start = start._replace(is_reserved=True)
+        self._kernel.call_at(start.expires, self._expire, job, job.start, priority=PLAN_JOBS - 1)
+
+    def _expire(self, job: Job, start: Start) -> None:
+        if job.start is start:
+            self._trigger.replan()
+
+    def _by_name(self, counts: Int64Array) -> dict[str, int]:
+        names = self._capacity.table.node_names
+        return {names[row]: counts.item(row) for row in np.flatnonzero(counts > 0).tolist()}
+
+    # -- admission ------------------------------------------------------------------------------------------
+
+    def admit_all(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Hand every job that is not held to the scheduling queue, whether or not it fits."""
+        missing = np.minimum(plan.size_limits, jobs.pods) - jobs.gather("admitted")
+        for row in np.flatnonzero(missing > 0).tolist():
+            job = jobs.record(row)
+            if row not in plan.changes and job.state is not STARTING:
+                self._admit(job, job.held_back()[: missing[row]])
+
+    def admit_next(self) -> bool:
+        """Hand the first job that can start to the queue (all, for a Place plugin); return whether there was one."""
+        first = next(iter(self._states.starting))
+        # A reserved start may wait for its victims while later ones go ahead. Any other start is now or never.
+        is_plain = first.start is not None and not (first.start.is_reserved or self._in_batches)
+        candidates = [first] if is_plain else list(self._states.starting)
+        for job in candidates:
+            start = job.start
+            if start is None:  # cancelled together with an earlier one
+                continue
+            pods = job.held_back()
+            if job.workers:
+                pods.sort(key=lambda pod: pod.uid in job.workers)
+            del pods[len(start.nodes) :]
+            is_complete = len(pods) == len(start.nodes)
+            if not (is_complete and self._confine(job, start, pods)):
+                self._wait_or_cancel(job, start, is_complete)
+                continue
+            self.admitted.append((job, start, [pod.uid for pod in pods]))
+            self._admit(job, pods, may_bypass=not self._in_batches)
+            if start.is_reserved or not self._in_batches:
+                break
+        return bool(self.admitted)
+
+    def _wait_or_cancel(self, job: Job, start: Start, is_complete: bool) -> None:
+        """Decide about a start that lacks pods or capacity."""
+        if not start.is_reserved:
+            if not is_complete and job.curve and len(start.nodes) + len(job.nodes) > job.own:
+                self._reserve(job, start)  # its workers are on their way
+            self._cancel_unreserved()
+        elif self._kernel.now >= start.expires or (is_complete and not self._planner.leaving):
+            self.cancel(job)
+            if self._planner.is_outdated():  # otherwise the next plan would be the same
+                self._trigger.require(PLAN)
+
+    def _confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
+        """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
+        planner = self._planner
+        if not start.is_reserved and not planner.is_outdated():
+            return True
+        shapes = self._capacity.shapes_of(pods)
+        is_uniform = shapes.count(shapes[0]) == len(shapes)
+        is_unrivalled = is_uniform and start.limits is None and len(planner.starting) == 1 and not planner.leaving
+        if is_unrivalled or not start.is_reserved:
+            return planner.fits_now(shapes)
+        return self._confine_reserved(job, start, pods, shapes)
+
+    def _confine_reserved(self, job: Job, start: Start, pods: list[PodView], shapes: list[int]) -> bool:
+        capacity = self._capacity
+        table = capacity.table
+        # The job may use what is free now, and will still be free once all other starts have their capacity.
+        self._planner.reset_room()
+        free = capacity.free()
+        usable = self._planner.room.free()
+        capacity.add(usable, capacity.placement(start.nodes, start.shapes))
+        usable = np.minimum(usable, free)
+        limits = None
+        if start.limits is not None:
+            left = Counter(start.limits) - Counter(job.nodes.values())
+            limits = np.array([left.get(name, 0) for name in table.node_names], dtype=np.int64)
+        is_uniform = len(set(shapes)) == 1
+        if not is_uniform:
+            rows = capacity.fit(shapes, usable, limits)
+            if len(rows) < len(pods):
+                return False
+            if job.follows_plan:
+                for pod, row in zip(pods, rows, strict=True):
+                    self._limits[pod.uid] = NodeLimits({table.node_names[row]: 1}, [pod.uid], table)
+                return True
+        allowed = reduce(np.add, [capacity.room(shape, usable) for shape in set(shapes)])
+        if limits is not None:
+            allowed = np.minimum(allowed, limits)
+        if allowed.sum() < len(pods):
+            return False
+        may_change = limits is not None and not self._scheduler.decides_at_once  # other nodes may become free
+        if may_change or not is_uniform or (allowed < capacity.room(shapes[0], free).clip(max=len(pods))).any():
+            uids = [pod.uid for pod in pods]
+            self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(allowed), uids, table)))
+        return True
+
+    def _admit(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
+        self._states.move(job, ADMITTED)
+        self._reports.emit(job, "start", len(job.nodes) + len(pods), self._planner.policies[-1].name, "", pods)
+        self._enqueue(job, pods, may_bypass)
+
+    def offer(self, job: Job) -> None:
+        """Give a job that does not fit one attempt. The next plan takes it back, unless it was nominated."""
+        self._states.move(job, STALLED)
+        self._trigger.require(PLAN)
+        self._enqueue(job, job.held_back(), False)
+
+    def _enqueue(self, job: Job, pods: list[PodView], may_bypass: bool) -> None:
+        scheduler = self._scheduler
+        attempts = self._reports.attempts
+        self._store.dirty[job] = None
+        scheduler.progress.version += 1
+        for pod in pods:
+            job.queued[pod.uid] = None
+            if attempts and pod.is_current and pod.uid in attempts:
+                pod.earlier_attempts = attempts.pop(pod.uid)  # type: ignore[misc]  # such a view has no slots
+        if may_bypass and scheduler.dispatcher.bypass(pods):
+            return
+        for pod in pods:
+            scheduler.queue.add(pod, self._kernel.now)
+            if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
+                queued.attempts = attempts.pop(pod.uid)
+
+    # -- landing --------------------------------------------------------------------------------------------
+
+    def check_admitted(self) -> None:
+        """Compare where the last admitted pods went with the plan."""
+        admitted = self.admitted
+        self.admitted = []
+        for job, start, uids in admitted:
+            nodes = sorted(filter(None, map(self._capacity.table.node_of, uids)))
+            if len(nodes) < len(uids) and job.queued:
+                self._stall(job, start, uids)
+            elif len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
+                self._trigger.require(PLAN)  # other jobs may fit now
+        self._limits.clear()
+
+    def _stall(self, job: Job, start: Start, uids: list[str]) -> None:
+        job.has_stalled = True
+        job.follows_plan = not job.follows_plan
+        self._store.dirty[job] = None
+        if self._planner.allocates:
+            self._states.move(job, STALLED)
+        self._trigger.replan()
+        self._cancel_unreserved()
+        if uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
+            self._kernel.call_later(SECOND, self._retry, uids)
+        if start.limits is not None:
+            self._planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
+
+    def _retry(self, uids: list[str]) -> None:
+        self._scheduler.queue.activate(uids)
+        self._scheduler.wake()

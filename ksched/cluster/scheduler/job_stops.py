@@ -1,0 +1,113 @@
+"""Stop jobs: take their pods back from the scheduling queue, and evict those that have a node."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache, partial
+from typing import TYPE_CHECKING
+
+from ksched.cluster.scheduler.plan_trigger import PLAN
+from ksched.framework import Framework
+from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.states import STARTING
+from ksched.framework.jobs.store import Job
+from ksched.framework.protocols import has_method
+from ksched.objects import Condition
+from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
+from ksched.sim.kernel import SECOND, Kernel
+from ksched.tables import PodView
+
+if TYPE_CHECKING:
+    from ksched.cluster.scheduler.job_level import JobLevel
+    from ksched.cluster.scheduler.scheduler import Scheduler
+
+
+class JobStops:
+    """Stops the jobs of a job level. ``profiles`` has the frameworks by scheduler name."""
+
+    def __init__(
+        self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, profiles: Mapping[str, Framework]
+    ) -> None:
+        self._scheduler = scheduler
+        self._kernel = kernel
+        self._profiles = profiles
+        self._planner = level.planner
+        self._store = level.planner.store
+        self._reports = level.reports
+        self._trigger = level.trigger
+        self._workers = level.workers
+
+    def stop(self, job: Job, change: Change) -> None:
+        """Stop all pods of a job."""
+        size = len(change.placement.rows)
+        if not size:
+            action = "suspend"
+        elif size == len(job.nodes):
+            action = "migrate"
+        else:
+            action = "resize"
+        if job.queued:
+            self._trigger.require(PLAN)  # no event follows from pods that never had a node
+            for uid in list(job.queued):
+                self._scheduler.reject_waiting(uid, "preempted")
+        self._take_back(job)
+        self._workers.delete(job)
+        pods = [job.pods[uid] for uid in job.nodes]
+        if pods:  # before the evictions, because the listeners decide what work the pods keep
+            self._reports.emit(job, action, size, change.policy.name, change.reason, pods)
+        for pod in pods:
+            self._planner.leave(job, pod, self._kernel.now)
+            self._evict(pod, _stopped_by(change.policy.name))
+
+    def review_stalled(self) -> None:
+        """Take back the pods of stalled jobs that have lost their capacity or their quorum."""
+        stalled = self._store.states.stalled
+        self._store.dirty.update(stalled)
+        self._store.sync(self._kernel.now)
+        for job in list(stalled):
+            lacks_quorum = len(job.nodes | job.queued) < job.min_size
+            is_nominated = any(map(self._scheduler.nominator.node_of, job.queued))
+            if lacks_quorum or not (is_nominated or self._planner.fits_now(job.missing_shapes())):
+                self._take_back(job)
+
+    def _take_back(self, job: Job) -> None:
+        """Remove a job's pods that have no node from the scheduling queue."""
+        table = self._planner.capacity.table
+        for uid in [uid for uid in job.queued if table.node_of(uid) is None]:
+            del job.queued[uid]
+            job.nodes.pop(uid, None)
+            self._dequeue(job.pods[uid])
+            job.row.reported = -1
+            self._store.dirty[job] = None
+        if job.state is not STARTING:
+            self._workers.delete(job, keep_placed=True)
+
+    def _dequeue(self, pod: PodView) -> None:
+        scheduler = self._scheduler
+        queued = scheduler.queue.find(pod.uid)
+        if queued is not None and queued.attempts:
+            self._reports.attempts[pod.uid] = queued.attempts
+        scheduler.queue.delete(pod.uid)
+        if scheduler.nominator.node_of(pod.uid) is not None:
+            scheduler.nominator.remove(pod.uid)
+            scheduler.cluster.nominate(pod, None)
+        framework = self._profiles[pod.scheduler_name]
+        for enabled in framework.profile.points["permit"]:  # gang plugins must not wait for it
+            plugin = framework.plugins[enabled.plugin.name]
+            if has_method(plugin, "pod_gone"):
+                call_plugin(plugin, "pod_gone", pod, self._kernel.now)
+
+    def _evict(self, pod: PodView, condition: Condition) -> None:
+        def retry(result: object, error: Exception | None) -> None:
+            if error is not None:
+                self._kernel.call_later(SECOND, partial(self._evict, pod, condition))
+
+        if self._scheduler.still_wanted(pod):
+            self._scheduler.cluster.evict(pod, condition, retry)
+
+
+@cache
+def _stopped_by(policy: str) -> Condition:
+    message = f"{STOPPED_BY_JOB_POLICY} {policy}"
+    return Condition(type=DISRUPTION_TARGET, status="True", reason=PREEMPTION_BY_SCHEDULER, message=message)
