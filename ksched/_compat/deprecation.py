@@ -57,13 +57,13 @@ def silenced() -> Iterator[None]:
         _is_silenced.reset(token)
 
 
-def deprecated(old: str, new: str) -> Callable[[_Function], _Function]:
+def deprecated(old: str, new: str, since: str = "0.4.0") -> Callable[[_Function], _Function]:
     """Warn in each call of the decorated function."""
 
     def decorate(function: _Function) -> _Function:
         @wraps(function)
         def call(*args: Any, **kwargs: Any) -> Any:
-            warn(old, new)
+            warn(old, new, since)
             return function(*args, **kwargs)
 
         return cast(_Function, call)

@@ -11,10 +11,11 @@ from ksched.framework.decide.evaluation import CallArgs, PreFilterOutcome
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, wants_score
 from ksched.framework.extenders import Extenders
 from ksched.framework.framework import Framework
+from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.preempt.preemption import DryRuns, RowMemory
 from ksched.framework.preempt.what_if import WhatIf, nominated_everywhere
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import Int32Array, IntArray
+from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 _what_if, _nominated_verdicts = Framework.what_if, Framework.nominated_verdicts
 
@@ -95,3 +96,11 @@ class _DryRuns(DryRuns):
     def remember(self, key: Hashable) -> RowMemory:
         """Return ``shared_memory(key)``."""
         return self.shared_memory(key)
+
+
+@added_to(JobPlan)
+class _JobPlan(JobPlan):
+    @deprecated("JobPlan.may_fit", "JobPlan.may_fit_on_nodes", since="0.6.0")
+    def may_fit(self, rows: IntArray) -> BoolArray:
+        """Rule out jobs that cannot start on the free capacity."""
+        return self.may_fit_on_nodes(rows)

@@ -15,6 +15,7 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import Extenders
+from ksched.framework.jobs.node_limits import NodeLimits
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.protocols import Handle
 from ksched.framework.status import Code, Status
@@ -39,6 +40,8 @@ class BindingCycle:
         """Plugins by extension point."""
         self.permits, self.post_binds = bool(self._at["permit"]), bool(self._at["postBind"])
         """Whether the profile has plugins at these points; most have none."""
+        self.planned: Mapping[str, NodeLimits] = {}
+        """By uid, where a job policy's plan wants a pod."""
         self._reserving: PluginsBySpec = Memo()
         self._pre_binding: PluginsBySpec = Memo()
         self.extenders = Extenders(profile.extenders)
@@ -59,6 +62,8 @@ class BindingCycle:
             if result is not None and (status := failure(plugin, "reserve", result)) is not None:
                 self.unreserve(cycle, pod, node_name)
                 return status
+        if cycle.devices is not None and pod.uid in self.planned:  # a plan's reservations outrank a plugin's choice
+            cycle.devices = self.planned[pod.uid].devices_on(node_name, pod) or cycle.devices
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:

@@ -117,13 +117,20 @@ class RunningPods(PodColumns):
     Includes pods that are being bound.
     """
 
-    __slots__ = ("_now", "_started")
+    __slots__ = ("_head_start_s", "_now", "_started")
 
-    def __init__(self, table: NodeTable, now: int, started: Callable[[str], int]) -> None:
+    def __init__(
+        self,
+        table: NodeTable,
+        now: int,
+        started: Callable[[str], int],
+        head_start_s: Callable[[PodView], float] = lambda pod: 0.0,
+    ) -> None:
         placed = [(table.index[name], found.pod) for name, found in table.pods()]
         super().__init__([pod for _, pod in placed])
         self._now = now
         self._started = started
+        self._head_start_s = head_start_s
         self._keep("rows", [row for row, _ in placed], np.intp)
 
     def _at(self, now: int) -> RunningPods:
@@ -131,7 +138,11 @@ class RunningPods(PodColumns):
         if now == self._now:
             return self
         other = RunningPods.__new__(RunningPods)
-        other.pods, other._made, other._now, other._started = self.pods, self._made, now, self._started
+        other.pods = self.pods
+        other._made = self._made
+        other._now = now
+        other._started = self._started
+        other._head_start_s = self._head_start_s
         return other
 
     @property
@@ -155,8 +166,12 @@ class RunningPods(PodColumns):
 
     @property
     def estimated_left_s(self) -> FloatArray:
-        """Estimated remaining run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown."""
-        return (self.estimated_run_s - self.ran_s).clip(min=0)
+        """Estimated remaining run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown.
+
+        It takes account of the work that earlier attempts have saved, and of the overhead of the start.
+        """
+        head_start = self.column("head start", self._head_start_s, np.float64)
+        return np.asarray((self.estimated_run_s - head_start - self.ran_s).clip(min=0))
 
 
 class OtherPodsView:
@@ -169,6 +184,8 @@ class OtherPodsView:
         self._table = table
         self.queue: SchedulingQueue | None = None
         self.started: Callable[[str], int] = lambda text: 0
+        self.head_start_s: Callable[[PodView], float] = lambda pod: 0.0
+        """Returns the saved work that a pod begins with, less the overhead of its start."""
         self.not_admitted: Callable[[], list[tuple[str, QueuedPod]]] = list
         """Returns the pods that a job policy keeps out of the queue: the same list for as long as they are the same."""
         self.before_listing: Callable[[], object] = lambda: None
@@ -215,6 +232,6 @@ class OtherPodsView:
         """Return the pods that have a node."""
         version = self._table.pods_version
         if self._running is None or version is None or version != self._running_version:
-            self._running = RunningPods(self._table, now, self.started)
+            self._running = RunningPods(self._table, now, self.started, self.head_start_s)
             self._running_version = version
         return self._running._at(now)

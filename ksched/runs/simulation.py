@@ -202,6 +202,9 @@ class Simulation:
         )
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
+            for scheduler in cluster.schedulers:
+                for framework in scheduler.frameworks.values():
+                    framework.pods.head_start_s = self.recorder.ledger.head_start_s
         client = cluster.api.client("trace")
         source = cluster.populate(setup_source(setup, direct=direct), client)
         for feature in cluster.features:

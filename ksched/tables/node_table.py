@@ -518,6 +518,11 @@ class NodeTable:
         """Return name of the node a pod is counted on, None if on none."""
         return self._node_of.get(uid)
 
+    def devices_of(self, uid: str) -> tuple[int, ...]:
+        """Return the GPU devices that a pod holds on a node of the table."""
+        node = self._node_of.get(uid)
+        return self._pods[node][uid].devices if node is not None and node in self.index else ()
+
     def pods_on(self, node_name: str) -> Iterable[PlacedPod]:
         """Return a node's pods in insertion order."""
         return self._pods.get(node_name, {}).values()

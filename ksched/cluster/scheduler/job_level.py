@@ -136,11 +136,17 @@ class JobLevel:
         trigger.due = STEP
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
+        is_cut = plan.guesses.resolve()
         reserves = self._reserves(plan)
         if reserves:  # while the victims still have their nodes
             self.reports.report_preemptions(plan, jobs)
         for row, change in plan.changes.items():
-            self._carry_out(self._store.listed[row], change, reserves)
+            self._carry_out(self._store.listed[row], change, reserves, row in plan.guesses.pinned)
+        if is_cut:  # the policies decide again about the rest, as if they had not seen it
+            planner.reopen_rounds()
+            self._store.changed |= jobs.changed_jobs
+            trigger.replan()
+            return
         if not planner.allocates:
             self._starts.admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
@@ -167,12 +173,12 @@ class JobLevel:
                 return True
         return False
 
-    def _carry_out(self, job: Job, change: Change, reserves: bool) -> None:
+    def _carry_out(self, job: Job, change: Change, reserves: bool, is_pinned: bool = False) -> None:
         self._starts.cancel(job)
         job.vacated.clear()
         if change.stops:
             self._stops.stop(job, change)
-        self._starts.begin(job, change, reserves)
+        self._starts.begin(job, change, reserves, is_pinned)
 
     def _offer_to_post_filters(self, plan: JobPlan, jobs: JobTable) -> None:
         """Give the jobs that do not fit one attempt, for a PostFilter plugin that chooses victims by its own rule."""

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from functools import reduce
+from itertools import zip_longest
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ksched.cluster.priorities import PLAN_JOBS
-from ksched.cluster.scheduler.plan_trigger import PLAN
+from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan import Change
@@ -49,10 +50,10 @@ class JobStarts:
         for framework in frameworks:
             planned = framework.plugins.get(PlannedNodes.name)
             if planned is not None:
-                planned.limits = self._limits
+                planned.limits = framework.planned = self._limits
                 planned.labels = self._capacity.required_labels
 
-    def begin(self, job: Job, change: Change, reserves: bool) -> None:
+    def begin(self, job: Job, change: Change, reserves: bool, is_pinned: bool) -> None:
         """Give a job the capacity for those pods of a change that have no node yet."""
         rows, shapes = change.placement
         kept = len(job.nodes)
@@ -62,7 +63,10 @@ class JobStarts:
         nodes = [names[row] for row in rows[kept:]]
         limits = None if change.limits is None else self._by_name(change.limits)
         self._states.move(job, STARTING)
-        job.start = Start(nodes, shapes[kept:], limits, reserves, self._kernel.now + PATIENCE)
+        choices = change.devices and {names[row]: devices for row, devices in change.devices.items()}
+        expires = self._kernel.now + PATIENCE
+        devices = change.placement.devices[kept:]
+        job.start = Start(nodes, shapes[kept:], limits, reserves, expires, devices, choices or None, is_pinned)
         if job.curve:
             self._workers.grow(job, len(rows))
         if reserves:
@@ -79,6 +83,7 @@ class JobStarts:
     def _cancel_unreserved(self) -> None:
         for job in [job for job in self._states.starting if job.start and not job.start.is_reserved]:
             self.cancel(job)
+            self._planner.reopen_rounds()
         self._trigger.require(PLAN)
 
     def _reserve(self, job: Job, start: Start) -> None:
@@ -147,9 +152,35 @@ class JobStarts:
         shapes = self._capacity.shapes_of(pods)
         is_uniform = shapes.count(shapes[0]) == len(shapes)
         is_unrivalled = is_uniform and start.limits is None and len(planner.starting) == 1 and not planner.leaving
-        if is_unrivalled or not start.is_reserved:
+        if not start.is_reserved:
+            return planner.fits_now(shapes)
+        # Free amounts do not tell which devices the other starts wait for.
+        is_pinned = start.is_pinned or (any(start.devices) and len(planner.starting) > 1)
+        if is_pinned and shapes == start.shapes and (is_ready := self._pin(job, start, pods)) is not None:
+            return is_ready
+        if is_unrivalled:
             return planner.fits_now(shapes)
         return self._confine_reserved(job, start, pods, shapes)
+
+    def _pin(self, job: Job, start: Start, pods: list[PodView]) -> bool | None:
+        """Give pods exactly their planned places. Return False to wait for those, and None if they are of no use."""
+        planner = self._planner
+        table = self._capacity.table
+        planned = self._capacity.placement(start.nodes, start.shapes, start.devices)
+        if -1 in planned.rows:
+            return None
+        if not (planner.fits_now(start.shapes) and planner.room.holds(planned)):
+            return False if planner.leaving else None
+        shape = start.shapes[0]
+        is_uniform = len(set(start.shapes)) == 1
+        if is_uniform and planner.room.total(shape) == len(pods) and self._scheduler.decides_at_once:
+            return True  # they fit nowhere else
+        first_rows = [row for row, own in zip(*planned, strict=True) if own == shape]
+        if planner.rejections(job, shape, first_rows, []):
+            return None
+        for pod, node, devices in zip_longest(pods, start.nodes, start.devices):
+            self._limits[pod.uid] = NodeLimits({node: 1}, [pod.uid], table, devices and {node: [devices]})
+        return True
 
     def _confine_reserved(self, job: Job, start: Start, pods: list[PodView], shapes: list[int]) -> bool:
         capacity = self._capacity
@@ -179,9 +210,12 @@ class JobStarts:
         if allowed.sum() < len(pods):
             return False
         may_change = limits is not None and not self._scheduler.decides_at_once  # other nodes may become free
-        if may_change or not is_uniform or (allowed < capacity.room(shapes[0], free).clip(max=len(pods))).any():
+        is_narrower = (allowed < capacity.room(shapes[0], free).clip(max=len(pods))).any()
+        if may_change or is_narrower or start.device_choices or not is_uniform:
             uids = [pod.uid for pod in pods]
-            self._limits.update(dict.fromkeys(uids, NodeLimits(self._by_name(allowed), uids, table)))
+            self._limits.update(
+                dict.fromkeys(uids, NodeLimits(self._by_name(allowed), uids, table, start.device_choices))
+            )
         return True
 
     def _admit(self, job: Job, pods: list[PodView], *, may_bypass: bool = False) -> None:
@@ -222,7 +256,9 @@ class JobStarts:
             if len(nodes) < len(uids) and job.queued:
                 self._stall(job, start, uids)
             elif len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
-                self._trigger.require(PLAN)  # other jobs may fit now
+                self._trigger.require(CHECK)  # other jobs may fit now
+            elif any(start.devices) and list(map(self._capacity.table.devices_of, uids)) != start.devices:
+                self._trigger.require(CHECK)
         self._limits.clear()
 
     def _stall(self, job: Job, start: Start, uids: list[str]) -> None:

@@ -41,7 +41,8 @@ class JobStops:
     def stop(self, job: Job, change: Change) -> None:
         """Stop all pods of a job."""
         size = len(change.placement.rows)
-        if not size:
+        if not size or change.preemptor is not None:  # a victim that finds other nodes is suspended and started there
+            size = 0
             action = "suspend"
         elif size == len(job.nodes):
             action = "migrate"

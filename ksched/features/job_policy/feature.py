@@ -89,6 +89,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.reports.as_attempts = False
             level.reports.on_event.append(partial(self._decided, level.planner.store))
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
+            level.planner.resubmits = self._resubmits
+            level.planner.store.head_start_s = self._ledger.head_start_s
             level.workers.operator = workers
             level.planner.store.can_grow = True
 
@@ -112,11 +114,17 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             checkpoints = self._ledger.progress.rule_of(event.pods[0].pod)
             restart, every = (0, inf) if checkpoints is None else (checkpoints.restart, checkpoints.every)
             store.charge_restart(job, now, restart / SECOND, every / SECOND)
-        elif rule or self.options or getattr(self._policies[event.plugin], "saves_work", True):
+        elif self._resubmits(self._policies[event.plugin]):
             overhead = getattr(self.options, event.action, 0 if rule else None)
             self._ledger.suspend([pod.uid for pod in event.pods], overhead)
             if overhead is not None:
                 store.charge_restart(job, now, overhead / SECOND)
+            elif not self._ledger.progress.rules:  # it keeps all its work
+                job.is_charged = True
+
+    def _resubmits(self, policy: object) -> bool:
+        """Return whether the replay itself brings back the pods that a policy stops."""
+        return bool(self.setup.options.on_preemption or self.options or getattr(policy, "saves_work", True))
 
     def _flush(self) -> None:
         if self._rows:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -24,6 +24,9 @@ MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
 _Constraints = tuple[str, Labels]
 """The node constraints of a pod's spec as text, and the node labels that a job policy requires."""
+Devices = tuple[int, ...]
+DeviceChoices = dict[int, list[Devices]]
+"""By a node's row, the GPU devices for the first pod of a job that lands there, for the second, and so on."""
 
 
 def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
@@ -54,8 +57,47 @@ class Placement(NamedTuple):
     rows: list[int]
     shapes: list[int]
 
+    @property
+    def devices(self) -> Sequence[Devices]:
+        """The GPU devices of each pod; empty unless pods share GPUs."""
+        return ()
+
+
+class OnDevices(Placement):
+    """A placement in a cluster whose pods share GPUs. It still unpacks into rows and shapes."""
+
+    devices: Sequence[Devices] = ()
+
+    def __new__(cls, rows: list[int], shapes: list[int], devices: Sequence[Devices]) -> OnDevices:
+        placement = super().__new__(cls, rows, shapes)
+        placement.devices = devices
+        return placement
+
+    def __getnewargs__(self) -> tuple[object, ...]:
+        return self.rows, self.shapes, self.devices
+
+    @classmethod
+    def joined(cls, placements: Iterable[Placement]) -> OnDevices:
+        """Concatenate placements."""
+        devices: list[Devices] = []
+        joined = cls([], [], devices)
+        for placement in placements:
+            joined.rows.extend(placement.rows)
+            joined.shapes.extend(placement.shapes)
+            devices.extend(placement.devices)
+        return joined
+
 
 NOWHERE = Placement([], [])
+
+
+def devices_by_node(pods: Placement) -> DeviceChoices:
+    """List the devices of the pods that have some, by their node's row."""
+    choices: DeviceChoices = {}
+    for node, devices in zip(pods.rows, pods.devices, strict=False):
+        if devices:
+            choices.setdefault(node, []).append(devices)
+    return choices
 
 
 class Capacity:
@@ -165,18 +207,23 @@ class Capacity:
         totals: Int64Array = usable[:, 0] if usable.shape[1] == 1 else np.add.reduce(usable, 1)
         return totals
 
-    def may_fit(self, shapes: IntArray, counts: Int64Array, free: Int64Array) -> BoolArray:
-        """Return for which shapes the total and the largest ``free`` amounts allow so many pods."""
-        requests = self.requests.take(shapes, 0)
-        fits = requests * counts[:, None] <= self.totals(free)
-        if free.shape[1] != 1:
-            fits &= requests <= np.maximum.reduce(free, axis=1, initial=0)
-        return np.asarray(np.logical_and.reduce(fits, 1))
-
-    def placement(self, nodes: Sequence[str], shapes: list[int]) -> Placement:
-        """Look up the rows of named nodes."""
+    def placement(self, nodes: Sequence[str], shapes: list[int], devices: Sequence[Devices] = ()) -> Placement:
+        """Look up the rows of named nodes. ``devices`` are those of the first pods."""
         index = self.table.index
-        return Placement([index.get(name, -1) for name in nodes], shapes)
+        rows = [index.get(name, -1) for name in nodes]
+        if not self.shares_gpus:
+            return Placement(rows, shapes)
+        return OnDevices(rows, shapes, [*devices, *[()] * (len(rows) - len(devices))])
+
+    def take_devices(self, shape: int, free: list[int], chosen: Devices = ()) -> Devices:
+        """Subtract a pod from a node's ``free`` devices: the ``chosen`` ones, or else the fullest that fit, if any."""
+        milli, count = self.gpus[shape].tolist()
+        if not chosen:
+            fitting = sorted((device for device, left in enumerate(free) if left >= milli), key=free.__getitem__)
+            chosen = tuple(fitting[:count]) if len(fitting) >= count else ()
+        for device in chosen:
+            free[device] -= milli
+        return chosen
 
     def add(self, free: Int64Array, placement: Placement, sign: int = 1) -> None:
         """Add the requests of placed pods to ``free``, or subtract them."""

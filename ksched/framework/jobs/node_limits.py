@@ -33,6 +33,22 @@ class NodeLimits(NamedTuple):
     counts: dict[str, int]
     uids: list[str]
     table: NodeTable
+    devices: dict[str, list[tuple[int, ...]]] | None = None
+    """The GPU devices for each pod that a node receives, in turn."""
+
+    def devices_on(self, node: str, pod: PodView) -> tuple[int, ...] | None:
+        """Return the planned devices for a pod that is about to get a node, if they are free."""
+        if not self.devices or pod.gpu is None:
+            return None
+        unused = list(self.devices.get(node, ()))
+        for uid in self.uids:
+            if uid != pod.uid and self.table.node_of(uid) == node and self.table.devices_of(uid) in unused:
+                unused.remove(self.table.devices_of(uid))
+        free = self.table.devices.free_on(self.table.index[node])
+        for devices in unused:
+            if len(devices) == pod.gpu.count and all(free[device] >= pod.gpu.milli for device in devices):
+                return devices
+        return None
 
     def exhausted(self) -> BoolArray:
         """Return the nodes that may receive no more of them, bool[nodes]."""

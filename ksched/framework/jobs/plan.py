@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import chain, islice
 from math import ceil, isfinite
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -13,8 +13,9 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.jobs.capacity import NOWHERE, Placement
+from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices, Devices, Placement
 from ksched.framework.jobs.columns import NEVER
+from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.table import JobTable
@@ -41,6 +42,7 @@ class Change(NamedTuple):
     reason: str = ""
     preemptor: int | None = None
     """The row of the job that it is stopped for."""
+    devices: DeviceChoices | None = None
 
 
 class JobPlan:
@@ -67,6 +69,9 @@ class JobPlan:
     def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
         self.now_s, self.capacity, self.has_domains = now / SECOND, planner.capacity, planner.has_domains
         self.changes: dict[int, Change] = {}
+        self.guesses = Guesses(self.changes)
+        self._preempted: list[int] = []
+        self._devices: DeviceChoices | None = None
         self.assigned: dict[int, Sequence[int]] = {}
         """The nodes given to :meth:`assign_nodes`, by row."""
         self.memories: dict[Hashable, FloatArray] = {}
@@ -96,7 +101,13 @@ class JobPlan:
     @property
     def free(self) -> Int64Array:
         """The free amounts that the plan leaves, int64[resources, nodes]."""
+        self.guesses.rely()
         return self._room.free()
+
+    def free_with_devices(self) -> Int64Array:
+        """Return ``free``, followed by a row for each GPU device if pods share GPUs."""
+        self.guesses.rely()
+        return self._room.free_with_devices()
 
     def size_of(self, row: int) -> int:
         """Return one of the ``sizes``."""
@@ -124,6 +135,11 @@ class JobPlan:
 
     def placement(self, row: int) -> Placement:
         """Return a job's planned placement."""
+        if row in self.changes and row in self.guesses.open:
+            self.guesses.rely()
+        return self._placement(row)
+
+    def _placement(self, row: int) -> Placement:
         change = self.changes.get(row)
         return self._planner.store.placement(self._jobs.record(row)) if change is None else change.placement
 
@@ -147,6 +163,7 @@ class JobPlan:
         """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
         if empty:
             return self.capacity.room(self._jobs.shape[row], self.capacity.free(empty=True), True)
+        self.guesses.rely()
         return self._room.counts(self._jobs.shape.item(row))
 
     def missing(self, rows: Any) -> Any:
@@ -159,21 +176,33 @@ class JobPlan:
         return np.minimum(needed, self.missing(rows)) if self.changes else needed
 
     def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
-        """Rule out jobs by the number of their pods that fit: a quick necessary condition for :meth:`start`."""
+        """Return which jobs have the free capacity to start or grow. A filter or a topology may still refuse."""
+        rows = np.asarray(rows)
         needed = self._needed(rows)
         if np.count_nonzero(needed) == len(needed):
-            return self._room.totals(self._jobs.shape[rows]) >= needed
-        possible, known = self.may_fit(rows), needed.nonzero()[0]
-        possible[known] = self._room.totals(self._jobs.shape[np.asarray(rows)[known]]) >= needed[known]
-        return possible
-
-    def may_fit(self, rows: IntArray) -> BoolArray:
-        """Rule out jobs by the total and the largest free amounts alone."""
-        shapes, missing = self._jobs.shape[rows], self.missing(rows)
-        fits = self.capacity.may_fit(shapes, missing, self.free)
-        if self.capacity.means:  # the mean request says nothing about some of a job's pods
-            fits |= np.isin(shapes, list(self.capacity.means)) & (missing < self._jobs.pods[rows])
+            fits = self._room.totals(self._jobs.shape[rows]) >= needed
+        else:
+            fits = self._fit_uncounted(rows)
+        if self.guesses.open and np.count_nonzero(fits) < len(fits):
+            self.guesses.rely()
         return fits
+
+    def _fit_uncounted(self, rows: IntArray) -> BoolArray:
+        """Answer :meth:`may_fit_on_nodes` for jobs of which some already run, or have unequal pods."""
+        shapes = self._jobs.shape[rows]
+        missing = self.missing(rows)
+        if not self.capacity.means:
+            return np.asarray(self._room.totals(shapes) >= missing)
+        is_unequal = np.isin(shapes, list(self.capacity.means))
+        # Only a job whose total request is free is worth fitting pod by pod.
+        demands = self.capacity.requests[shapes] * missing[:, None]
+        fits = (demands <= self.capacity.totals(self._room.free())).all(1) | (missing < self._jobs.pods[rows])
+        fits[~is_unequal] = self._room.totals(shapes[~is_unequal]) >= missing[~is_unequal]
+        fit_pods = cache(lambda *pods: self._room.fits(list(pods)))
+        for at in (fits & is_unequal).nonzero()[0].tolist():
+            size = self.size_of(rows.item(at))
+            fits[at] = fit_pods(*self._jobs.record(rows.item(at)).shapes_at(size + missing.item(at))[size:])
+        return np.asarray(fits)
 
     # -- decisions ------------------------------------------------------------------------------------------
 
@@ -188,90 +217,140 @@ class JobPlan:
             head_of_line: Stop at the first job that does not fit.
             count: Stop after this many starts.
         """
-        jobs, started = self._jobs, dict[int, None]()
+        planner = self._planner
         rows = self.given_order = order if order is self.given_order else self._rows(order)
-        head_of_line |= self._planner.backfills
-        if head_of_line or preempt or self._planner.preempts_by_priority:
-            return self._fill_in_turn(rows, preempt, head_of_line, count)
-        # Without preemption, free capacity only decreases, so a job that does not fit is not tried again.
+        if planner.backfills:
+            head_of_line = True
+            if not preempt and self.policy is not planner.policies[-1] and planner.defers_starts:
+                return []
+        if not (head_of_line or preempt or planner.preempts_by_priority):
+            return self._fill_free_capacity(rows, count)
+        started: dict[int, None] = {}
+        self._preempted = []
+        self._fill_in_turn(rows, preempt, head_of_line, count, started)
+        # A later preemption may have freed the place of an earlier victim, whose return can free other nodes again.
+        while len(self._preempted) > 1 and self._reprieve_victims():
+            self.blocked = None
+            self._fill_in_turn(rows, preempt, head_of_line, count, started)
+        return [row for row in started if self.size_of(row)]
+
+    def _fill_free_capacity(self, rows: IntArray, count: int | None) -> list[int]:
+        """Do :meth:`fill` without preemption: capacity only decreases, so no job is tried twice."""
+        room = self._room
+        shapes = self._jobs.columns.read("shape")
         if self.changes or self.has_holds or self._planner.store.stalled:
+            self.guesses.rely()
             needed = np.where(self.waiting, self._needed(slice(None)), NEVER)
         else:
-            needed = jobs.columns.read("threshold")
-        shapes, room = jobs.columns.read("shape"), self._room
+            needed = self._jobs.columns.read("threshold")
         fits = room.totals(shapes, exact=False) >= needed
         if not len(fits) or not fits.item(fits.argmax()):
             return []
         rows = rows[fits[rows]]
+        started: dict[int, None] = {}
         while len(rows) and len(started) != count:
-            row, rows = rows.item(0), rows[1:]
-            if (least := needed.item(row)) and room.total(shapes.item(row)) < least:
+            row = rows.item(0)
+            rows = rows[1:]
+            least = needed.item(row)
+            if least and room.total(shapes.item(row)) < least:
+                self.guesses.rely()
                 rows = rows[room.totals(shapes[rows], exact=False) >= needed[rows]]
             elif self._start(row, None, None, _NO_ROWS) is None:
                 started[row] = None
             elif len(rows):
-                rows = rows[self._still_possible(row, rows, False)]
+                rows = rows[self.may_fit_on_nodes(rows)]
         return list(started)
 
-    def _fill_in_turn(self, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None) -> list[int]:
-        """Do :meth:`fill` where a job that does not fit may block others or displace them."""
-        jobs, started, filtered_at = self._jobs, dict[int, None](), -1
-        has_stalled = head_of_line and self._planner.store.stalled
-        eligible = self.waiting | (jobs.stalled & ~jobs.running) if has_stalled else self.waiting
-        if not len(positions := eligible[rows].nonzero()[0]):
-            return []
+    def _fill_in_turn(
+        self, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None, started: dict[int, None]
+    ) -> None:
+        """Do one pass of :meth:`fill` in which a job that does not fit may block others or displace them."""
+        positions = self._turns(rows, 0, head_of_line)
+        if not len(positions):
+            return
         running = self.sizes[rows].nonzero()[0] if preempt else _NO_ROWS
-        running_rows, running_at = rows[running], running.tolist()
+        running_rows = rows[running]
+        running_at = running.tolist()
+        last_victim_at = running_at[-1] if running_at else -1
         while len(positions) and len(started) != count:
-            position, positions = positions.item(0), positions[1:]
-            row, ahead = rows.item(position), bisect_right(running_at, position)
-            if ahead and running_at[ahead - 1] == position and not self.size_of(row):
-                continue  # it has just been preempted
-            victims = self._protected_last(row, running_rows[ahead:][::-1]) if preempt else self.outranked(row)
-            if self._start(row, None, None, victims) is None:
-                started[row] = None
+            position = positions.item(0)
+            positions = positions[1:]
+            row = rows.item(position)
+            is_victim = row in self._preempted
+            if is_victim and (self._reprieve(row) or not self._can_move(row)):
+                continue
+            if preempt:
+                victims = self._protected_last(row, running_rows[bisect_right(running_at, position) :][::-1])
+            else:
+                victims = self.outranked(row)
+            preemptions = len(self._preempted)
+            problem = self._start(row, None, None, victims)
+            if problem is None:
+                if not is_victim:
+                    started[row] = None
+                if len(self._preempted) > preemptions:  # the victims get their turns, and may leave room for others
+                    positions = self._turns(rows, position + 1, head_of_line)
             elif head_of_line and not self.size_of(row):
                 self.blocked = row
-                break
+                return
             elif not head_of_line and len(positions):
-                may_preempt: BoolArray | bool = bool(running_at) and positions.item(0) < running_at[-1]
-                if may_preempt and filtered_at != len(started):  # otherwise the others have been ruled out
-                    may_preempt, filtered_at = positions < running_at[-1], len(started)
-                positions = positions[self._still_possible(row, rows[positions], may_preempt)]
-        # With shared GPUs, the free amounts do not tell whether a victim's device is needed.
-        if started and preempt and not (head_of_line or self.capacity.shares_gpus):
-            for row in running_rows[self.sizes[running_rows] == 0].tolist():
-                self._resume_in_place(row)
-        return list(started)
+                if positions.item(0) > last_victim_at:
+                    positions = positions[self._fit_or_outrank(rows[positions], by_priority=not preempt)]
+                if not problem and len(positions):
+                    positions = positions[self._asks_less(rows[positions], row)]
 
-    def _resume_in_place(self, row: int) -> None:
-        """Let a victim stay whose nodes a later preemption has freed."""
-        job = self._jobs.record(row)
-        if not self.size_of(row) and job.row.size >= job.min_size:
-            present = self._planner.store.placement(job)
-            if len(set(present.shapes)) > 1 or self._room.holds(present):
-                self.start(row, job.row.size, among=np.bincount(self._jobs.nodes(row), minlength=self.capacity.table.n))
+    def _turns(self, rows: IntArray, first: int, head_of_line: bool) -> IntArray:
+        """Return the positions in an order, from the ``first`` on, of the jobs that wait."""
+        waits = self.waiting
+        if head_of_line and self._planner.store.stalled:  # such a job cannot be started, but it blocks the others
+            waits |= self._jobs.stalled & ~self._jobs.running
+        return waits[rows[first:]].nonzero()[0] + first
 
-    def _still_possible(self, failed: int, rows: IntArray, may_preempt: BoolArray | bool) -> IntArray:
-        """Return the indexes of the later jobs to try after one did not fit, so that a backlog costs no Python."""
-        jobs, kept = self._jobs, None
-        if self._planner.preempts_by_priority and self.sizes.any():
-            may_preempt = may_preempt | (jobs.priority[rows] > jobs.priority[self.sizes > 0].min())
-        if may_preempt is False or not (preemptors := np.count_nonzero(may_preempt)):
-            kept = self.may_fit_on_nodes(rows).nonzero()[0]
-        elif may_preempt is not True and preemptors < len(rows):
-            kept = (self.may_fit(rows) | may_preempt).nonzero()[0]
-        rows, kept = (rows, np.arange(len(rows))) if kept is None else (rows[kept], kept)
+    def _fit_or_outrank(self, rows: IntArray, by_priority: bool) -> BoolArray:
+        """Return which jobs fit, or may preempt ``by_priority``. The rest of a backlog then costs no Python."""
+        possible = self.may_fit_on_nodes(rows)
+        if by_priority and self.sizes.any():
+            possible |= self._jobs.priority[rows] > self._jobs.priority[self.sizes > 0].min()
+        return possible
+
+    def _asks_less(self, rows: IntArray, failed: int) -> BoolArray:
+        """Return which later jobs might find capacity where the ``failed`` one found none, with all its victims."""
+        jobs = self._jobs
         own = jobs.record(failed).row
-        missing = max(own.min_size - self.size_of(failed), 1)
-        if len(kept) and self._room.total(own.shape) < missing:
-            differs = jobs.shape[rows] != own.shape
-            if missing > 1:
-                differs |= self.missing(rows) < missing
-            if len(self._planner.store.priorities) > 1:
-                differs |= (jobs.priority[rows] > own.priority) | (jobs.columns.read("preempts")[rows] > own.preempts)
-            kept = kept[differs]
-        return kept
+        if self.has_domains or self.assigned or self.size_of(failed):  # equal pods may then have other nodes
+            return np.ones(len(rows), dtype=np.bool_)
+        differs: BoolArray = jobs.shape[rows] != own.shape
+        if own.min_size > 1:
+            differs |= self.missing(rows) < own.min_size
+        if len(self._planner.store.priorities) > 1:
+            differs |= (jobs.priority[rows] > own.priority) | (jobs.columns.read("preempts")[rows] > own.preempts)
+        return differs
+
+    def _can_move(self, victim: int) -> bool:
+        """Return whether other nodes may be kept for a victim: its pods are certain to come back, at their number."""
+        job = self._jobs.record(victim)
+        if job.curve:
+            return False
+        return self._planner.resubmits(self.policy) or job.template.pod.metadata.controller is not None
+
+    def _reprieve_victims(self) -> bool:
+        """Let the victims stay whose places are free, the last preempted first. Return whether there were any."""
+        return sum(map(self._reprieve, reversed(self._preempted))) > 0
+
+    def _reprieve(self, victim: int) -> bool:
+        """Take back a preemption if the job's place is free."""
+        change = self.changes.get(victim)
+        job = self._jobs.record(victim)
+        if change is None or not change.stops or job.row.size < job.min_size:
+            return False
+        present = self._planner.store.placement(job)
+        self._room.add(change.placement)
+        is_free = self._room.holds(present)
+        self._room.add(present if is_free else change.placement, -1)
+        if is_free:
+            self.sizes[victim] = job.row.size
+            del self.changes[victim]
+        return is_free
 
     def outranked(self, row: int) -> IntArray:
         """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
@@ -301,6 +380,7 @@ class JobPlan:
         *,
         among: npt.ArrayLike | None = None,
         victims: npt.ArrayLike = _NO_ROWS,
+        devices: DeviceChoices | None = None,
     ) -> bool:
         """Run a job if it fits and is not held, and return whether it does. Otherwise nothing changes.
 
@@ -311,8 +391,12 @@ class JobPlan:
             size: Its number of pods; by default as many of the submitted ones as fit, at least ``min_size``.
             among: The nodes to use, bool[nodes], or the most pods on each, int[nodes].
             victims: Rows to suspend as far as necessary, in this order.
+            devices: With ``among``, where pods share GPUs: by node row, the devices of each new pod that lands there.
         """
-        return self._start(int(row), size, among, _NO_ROWS if victims is _NO_ROWS else self._rows(victims)) is None
+        self._devices = devices
+        problem = self._start(int(row), size, among, _NO_ROWS if victims is _NO_ROWS else self._rows(victims))
+        self._devices = None
+        return problem is None
 
     def run(self, row: int, size: int | None = None, *, nodes: npt.ArrayLike | None = None) -> None:
         """Run a job at ``size``, or on ``nodes``: a name or row for each pod.
@@ -390,7 +474,7 @@ class JobPlan:
             raise ValueError(f"a round lasts at least a millisecond, not {length_s} s")
         length, key = round(length_s * 1e6) * 1000, (self.policy.name, length_s)
         number, previous = self._now // length, self._planner.rounds.get(key)
-        self._planner.rounds[key] = number
+        self._planner.rounds = self._planner.rounds | {key: number}  # the earlier ones may be restored
         self.wake_at((number + 1) * length / SECOND)
         return number != previous
 
@@ -445,14 +529,20 @@ class JobPlan:
         if among is None and not (has_history or self.has_domains):
             # The common case: a waiting job either fits on the free capacity or not.
             shapes = job.shapes_at(most)
-            if len(rows := self._room.fit(shapes, least)) >= least:
+            rows = self._room.fit(shapes, least)
+            if len(rows) < most:
+                self.guesses.rely()
+            if len(rows) >= least:
+                has_choice = self._has_choice(shapes, len(rows))
                 self._set(row, Change(Placement(rows, shapes[: len(rows)]), False, self.policy))
+                if has_choice:
+                    self.guesses.open.append(row)
                 return None
             return self._search(row, least, most, None, victims, NOWHERE, True, False) if len(victims) else ""
         limits = None if among is None else self._node_limits(np.asarray(among), most)
         if least == most == planned and row not in self.changes and self._is_within(row, limits):
             return None
-        room, before, present = self._room, self.placement(row), self._planner.store.placement(job)
+        room, before, present = self._room, self._placement(row), self._planner.store.placement(job)
         room.add(before)
         kept = present if self._can_stay(row, present, most, limits) else NOWHERE
         room.add(before, -1)
@@ -470,7 +560,7 @@ class JobPlan:
         is_assigned: bool,
     ) -> str | None:
         """Plan a job whose ``kept`` pods go on running. Unless it ``stays``, its present pods stop."""
-        room, job, before, least = self._room, self._jobs.record(row), self.placement(row), least - len(kept.rows)
+        room, job, before, least = self._room, self._jobs.record(row), self._placement(row), least - len(kept.rows)
         stopped = (self._jobs.record(other) for other, change in self.changes.items() if change.stops and other != row)
         chosen_fit = self._planner.chosen_fit(job, least, kept.rows) if self.has_domains and not is_assigned else None
         room.add(before)
@@ -488,17 +578,39 @@ class JobPlan:
         room.add(kept)
         room.add(before, -1)
         if isinstance(found, str):
+            self.guesses.rely()
             return found
         nodes, evicted = found
+        rows = kept.rows + nodes
+        if evicted or chosen_fit or len(rows) < most:
+            self.guesses.rely()
+        if evicted:
+            self.guesses.pinned.update(self.changes)  # the earlier starts must keep off what the victims leave
+            self._preempted += evicted
         for other in evicted:
             self._set(other, Change(NOWHERE, True, self.policy, None, f"preempted for {job.template.job}", row))
-        rows = kept.rows + nodes
         if chosen_fit:
             limits = np.bincount(np.array([node for node in rows if node >= 0], dtype=int), minlength=len(room.states))
-        self._set(row, Change(Placement(rows, job.shapes_at(len(rows))), not stays, self.policy, limits))
+        change = Change(
+            Placement(rows, job.shapes_at(len(rows))), not stays, self.policy, limits, devices=self._devices
+        )
+        if row in self._preempted and row in self.changes and not stays:
+            change = change._replace(reason=self.changes[row].reason, preemptor=self.changes[row].preemptor)
+        self._set(row, change, kept.devices)
         if not nodes:
             del self.changes[row]
+        elif (limits is None or limits.sum() > len(rows)) and self._has_choice(change.placement.shapes, 0):
+            self.guesses.open.append(row)
         return None
+
+    def _has_choice(self, shapes: list[int], unplanned: int) -> bool:
+        """Return whether it can matter to other jobs where pods land. So many of them have yet to take their room."""
+        capacity = self.capacity
+        if capacity.table.n == 1 and not capacity.shares_gpus:
+            return False
+        if len(capacity.examples) == 1 and not (self.has_domains or capacity.apart):
+            return False
+        return shapes.count(shapes[0]) < len(shapes) or self._room.total(shapes[0]) > unplanned
 
     def _victims(self, rows: IntArray, preemptor: int) -> Iterator[Victim]:
         changes, listed, present = self.changes, self._planner.store.listed, self._planner.store.placement
@@ -519,11 +631,18 @@ class JobPlan:
             return False
         return self._is_within(row, limits) and (row not in self.changes or self._room.holds(present))
 
-    def _set(self, row: int, change: Change) -> None:
+    def _set(self, row: int, change: Change, kept_devices: Sequence[Devices] = ()) -> None:
+        if self.guesses.relied_on:
+            self.guesses.pin()
         if self.size_of(row):
-            self._room.add(before := self.placement(row))
+            before = self._placement(row)
+            self._room.add(before)
             if change.stops:
                 self._room.vacate(before.rows)
+        if self.capacity.shares_gpus:
+            change = change._replace(
+                placement=self._room.on_devices(change.placement, kept_devices, change.devices or {})
+            )
         self._room.add(change.placement, -1)
         if (sizes := self.__dict__.get("sizes")) is not None:
             sizes[row] = len(change.placement.rows)

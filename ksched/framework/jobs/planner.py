@@ -69,6 +69,9 @@ class Planner:
         self.release_ns = 0
         """When the admission policies last asked for their next call, at which they may release jobs; 0 for never."""
         self.rounds: dict[Hashable, int] = {}
+        self._earlier_rounds: dict[Hashable, int] = {}
+        self.resubmits: Callable[[Any], bool] = lambda policy: False
+        """Whether a pod without a controller is submitted again after a policy has stopped it."""
         self.warnings: dict[str, None] = {}
         self._framework = framework
         self._placements = Placements(framework.profile, framework.plugins) if points["placementGenerate"] else None
@@ -103,6 +106,7 @@ class Planner:
         self.reset_room()
         jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
         plan = JobPlan(self, jobs, now)
+        self._earlier_rounds = self.rounds
         for policy in (self.policies if nodes.n else self._admitting) if self.store.listed else ():
             plan.policy = policy
             sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
@@ -118,6 +122,15 @@ class Planner:
             self.store.columns.write_own(key, values)
         self._planned_for = self._table_version()
         return plan, jobs
+
+    def reopen_rounds(self) -> None:
+        """Let the rounds that began with the last plan begin again, because some of its starts were not made."""
+        self.rounds = self._earlier_rounds
+
+    @property
+    def defers_starts(self) -> bool:
+        """Whether the backfilling policy has promised nodes, so that only it may start jobs on free capacity."""
+        return getattr(self.policies[-1], "holds_reservations", False)
 
     def is_outdated(self) -> bool:
         """Return whether the node table has changed since the last plan."""
@@ -149,11 +162,12 @@ class Planner:
         room.reset(len(self.store.listed))
         if self.leaving:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
-            room.add(left := capacity.placement(nodes, list(shapes)))
+            left = capacity.placement(nodes, list(shapes), list(map(capacity.table.devices_of, self.leaving)))
+            room.add(left)
             room.vacate(left.rows)
         for job in self.starting:
             if job.start is not None:
-                room.add(capacity.placement(job.start.nodes, job.start.shapes), -1)
+                room.add(capacity.placement(job.start.nodes, job.start.shapes, job.start.devices), -1)
 
     def domains(self, job: Job) -> Sequence[BoolArray | None]:
         """Return the sets of nodes within one of which a job has to run; None stands for all nodes."""
@@ -204,14 +218,14 @@ class Planner:
             if rows and (evicted or limits is not None or chosen_fit or may_be_blocked):
                 stopped, listed = list(stopped), self.store.listed
                 own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
-                rejected = self._rejections(job, shapes[0], own, [*stopped, *(listed[row] for row, _ in evicted)])
+                rejected = self.rejections(job, shapes[0], own, [*stopped, *(listed[row] for row, _ in evicted)])
             if not rejected:
                 return rows, [row for row, _ in evicted]
             problem = next(iter(rejected.values()))
             limits = np.full(len(room.states), len(shapes)) if limits is None else limits.copy()
             limits[list(rejected)] = 0
 
-    def _rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:
+    def rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:
         """Run the filters on some nodes as they will be without the ``stopped`` jobs."""
         framework, table = self._framework, self.capacity.table
         is_typical = self.capacity.shape_of(job.template) == shape
@@ -232,7 +246,7 @@ class Planner:
                 for row, verdict in verdicts.items()
             }
             if self.capacity.shares_gpus and pod.gpu is not None:
-                # The search went by free totals, but pods are admitted only where single devices can hold them.
+                # For unequal pods or a topology the search goes by totals, but single devices must hold the pods.
                 is_short = np.bincount(np.array(rows, np.intp), minlength=table.n) > count_on_devices(
                     pod, NodeView(table)
                 )

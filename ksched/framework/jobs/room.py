@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import CLAIMED_GPUS, MANY, Capacity, Placement, tightest_nodes
+from ksched.framework.jobs.capacity import (
+    CLAIMED_GPUS,
+    MANY,
+    Capacity,
+    DeviceChoices,
+    Devices,
+    OnDevices,
+    Placement,
+    tightest_nodes,
+)
 from ksched.tables import NODE, USAGE, NodeView
 from ksched.tables.arrays import BoolArray, Int64Array, grown
 
@@ -38,11 +47,10 @@ class Room:
     """The nodes as a plan has left them. Nodes in the same state share their counts.
 
     A node's *state* is one integer, so that placing a pod is a subtraction of its shape's *step*. Its fields are the
-    free amounts in the order of ``Capacity.resources``; if pods share GPUs, those of the devices and whether the node
-    is vacated; and the node's class. Nodes of one class admit the same shapes. Each field has ``_ZERO`` added.
+    free amounts in the order of ``Capacity.resources``; if pods share GPUs, those of the devices;
+    and the node's class. Nodes of one class admit the same shapes. Each field has ``_ZERO`` added.
 
-    A shape is counted from the first question about it. The nodes in ``vacated`` are those that pods are leaving, so
-    that only their total free GPUs are known, and not those of each device.
+    A shape is counted from the first question about it. The nodes in ``vacated`` are those that pods are leaving.
     """
 
     def __init__(self, capacity: Capacity) -> None:
@@ -100,15 +108,43 @@ class Room:
                 states[node] += sign * steps[shape]
                 changed.add(node)
                 planned.add(node)
+        if self._capacity.shares_gpus:
+            for node, shape, devices in zip(*placement, placement.devices, strict=False):
+                if node >= 0:
+                    states[node] += sign * self._device_step(shape, devices)
+
+    def steps_of(self, placement: Placement) -> Iterable[int]:
+        """Return what each pod takes from its node's state."""
+        if not placement.devices:
+            return map(self.steps.__getitem__, placement.shapes)
+        pods = zip(placement.shapes, placement.devices, strict=True)
+        return [self.steps[shape] + self._device_step(shape, devices) for shape, devices in pods]
+
+    def _device_step(self, shape: int, devices: Devices) -> int:
+        milli: int = self._capacity.gpus.item(shape, 0)
+        return sum(milli << _BITS * (len(self._capacity.resources) + device) for device in devices)
+
+    def _free_devices(self, state: int) -> list[int]:
+        fields = range(len(self._capacity.resources), len(self._amounts) - 1)
+        return [(state >> _BITS * field & _FIELD) - _ZERO for field in fields]
+
+    def on_devices(self, placement: Placement, kept: Sequence[Devices], choices: DeviceChoices) -> Placement:
+        """Give pods their devices: the first have ``kept`` theirs, and the others get ``choices`` or the fullest."""
+        free = {node: self._free_devices(self.states[node]) for node in set(placement.rows) - {-1}}
+        unused = {node: iter(choices.get(node, ())) for node in free}
+        devices = []
+        for pod, (node, shape) in enumerate(zip(*placement, strict=True)):
+            if pod < len(kept):
+                devices.append(kept[pod] and self._capacity.take_devices(shape, free[node], kept[pod]))
+            else:
+                chosen = next(unused[node], ()) if self._capacity.gpus.item(shape, 1) else ()
+                devices.append(self._capacity.take_devices(shape, free[node], chosen))
+        return OnDevices(placement.rows, placement.shapes, devices)
 
     def vacate(self, nodes: Iterable[int], *, undo: bool = False) -> set[int]:
         """Mark nodes that pods are leaving, or ``undo`` that, and return those that this has changed."""
         changed = set(nodes) if undo else set(nodes) - self.vacated - {-1}
         self.vacated ^= changed
-        for node in changed if self._capacity.shares_gpus else ():
-            self.states[node] += (-1 if undo else 1) << _BITS * (len(self._amounts) - 2)
-            self._changed.add(node)
-            self._planned.add(node)
         return changed
 
     # -- questions ------------------------------------------------------------------------------------------
@@ -119,6 +155,12 @@ class Room:
             self._update()
         return self._amounts[: len(self._capacity.resources)].take(self._ids, 1)
 
+    def free_with_devices(self) -> Int64Array:
+        """Return :meth:`free`, followed by a row for each GPU device if pods share GPUs."""
+        if self._changed:
+            self._update()
+        return self._amounts[:-1].take(self._ids, 1)
+
     def vacated_mask(self) -> BoolArray:
         """Return ``vacated`` as bool[nodes]."""
         mask = np.zeros(len(self.states), dtype=np.bool_)
@@ -128,8 +170,8 @@ class Room:
     def holds(self, placement: Placement) -> bool:
         """Return whether the free amounts suffice for pods on given nodes."""
         taken: dict[int, int] = {}
-        for node, shape in zip(*placement, strict=True):
-            taken[node] = taken.get(node, 0) + self.steps[shape]
+        for node, step in zip(placement.rows, self.steps_of(placement), strict=True):
+            taken[node] = taken.get(node, 0) + step
         taken.pop(-1, None)
         return all(self._times(step, self.states[node]) for node, step in taken.items())
 
@@ -139,7 +181,7 @@ class Room:
         return self._counts[:, self._columns[shape]].take(self._ids)
 
     def counter(self, shape: int) -> Callable[[int], int]:
-        """Return a function from a state to the pods of a counted shape that fit, whatever its GPU devices hold."""
+        """Return a function from a state to the pods of a counted shape that fit."""
         if (counts := self._counters.get(shape)) is None or len(counts) > len(self._counts):
             counts = self._counters[shape] = _Computed(partial(self._count_one, shape))
         return counts.__getitem__
@@ -184,7 +226,7 @@ class Room:
     def _start(self) -> None:
         """Read all nodes, and forget all shapes."""
         amounts, resources = self._amounts_of(None), len(self._capacity.resources)
-        nodes, fields = len(amounts), amounts.shape[1] + self._capacity.shares_gpus + 1
+        nodes, fields = len(amounts), amounts.shape[1] + 1
         self._zeros, states = _packed([_ZERO] * fields), 2 * nodes + _SPARE_STATES
         self.states = [_packed(each) + self._zeros for each in amounts.tolist()]
         self._classes: Int64Array = np.zeros(nodes, dtype=np.int64)
@@ -287,11 +329,14 @@ class Room:
         np.minimum(np.minimum.reduce(by_resource), self._most[:, columns].take(amounts[-1, :, 0], 0), out=counts)
         if self._capacity.shares_gpus:
             milli, devices = self._capacity.gpus[self._shapes[columns]].T
-            on_devices = (amounts[resources:-2] // np.maximum(milli, 1)).sum(0) // np.maximum(devices, 1)
-            np.minimum(counts, on_devices, out=counts, where=(amounts[-2] == 0) & (milli > 0))
+            on_devices = (amounts[resources:-1] // np.maximum(milli, 1)).sum(0) // np.maximum(devices, 1)
+            np.minimum(counts, on_devices, out=counts, where=milli > 0)
 
     def _count_one(self, shape: int, state: int) -> int:
         most: int = self._most.item((state >> _BITS * (len(self._amounts) - 1)) - _ZERO, self._columns[shape])
+        milli, devices = self._capacity.gpus[shape].tolist()
+        if milli and self._capacity.shares_gpus:
+            most = min(most, sum(max(free, 0) // milli for free in self._free_devices(state)) // devices)
         return self._times(self.steps[shape], state, most)
 
     @staticmethod

@@ -36,13 +36,11 @@ class NodeSearch(NamedTuple):
             return room.fit(shapes, least, limits), []
         if not (evicted := _choose(victims, least, self._running_count(total, limits))):
             return [], []
-        vacated = room.vacate([node for _, pods in evicted for node in pods.rows])
         for _, pods in evicted:
             room.add(pods)
         rows = room.fit(shapes, least, limits)
         for _, pods in evicted:
             room.add(pods, -1)
-        room.vacate(vacated, undo=True)
         return rows, evicted
 
     def _by_fitting(
@@ -63,25 +61,23 @@ class NodeSearch(NamedTuple):
 
     def _running_count(self, total: int, limits: Int64Array | None) -> _Release:
         """Keep the ``total`` that fit as a cumulative sum, so that a victim costs only as much as it has pods."""
-        states, steps, freed = self.room.states, self.room.steps, dict[int, int]()
+        states = self.room.states
+        steps_of = self.room.steps_of
         count = self.room.counter(self.shapes[0])
-        present = self.room.counts(self.shapes[0]) if self.capacity.shares_gpus else None
-
-        def limited(node: int, state: int) -> int:
-            # On a node without victims, single GPU devices count too.
-            fitting: int = present.item(node) if present is not None and state == states[node] else count(state)
-            return fitting if limits is None else min(fitting, max(limits.item(node), 0))
+        freed: dict[int, int] = {}
 
         def release(pods: Placement, sign: int) -> int:
             nonlocal total
-            for node, shape in zip(*pods):  # noqa: B905  # the keyword doubles the cost of this loop
-                if node >= 0:
-                    before = freed.get(node) or states[node]
-                    after = freed[node] = before + sign * steps[shape]
-                    if limits is None and present is None:
-                        total += count(after) - count(before)
-                    else:
-                        total += limited(node, after) - limited(node, before)
+            for node, step in zip(pods.rows, steps_of(pods)):  # noqa: B905  # the keyword doubles the cost of this loop
+                if node < 0:
+                    continue
+                before = freed.get(node) or states[node]
+                after = freed[node] = before + sign * step
+                if limits is None:
+                    total += count(after) - count(before)
+                else:
+                    most = max(limits.item(node), 0)
+                    total += min(count(after), most) - min(count(before), most)
             return total
 
         return release

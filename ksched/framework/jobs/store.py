@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.capacity import Capacity, Devices, Placement
 from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.node_limits import Labels
@@ -43,6 +43,12 @@ class Start(NamedTuple):
     is_reserved: bool
     """Whether other jobs have to keep off that capacity."""
     expires: int
+    devices: Sequence[Devices] = ()
+    """The GPU devices on which the plan found capacity, if pods share GPUs."""
+    device_choices: dict[str, list[Devices]] | None = None
+    """The devices that its pods must take on each node."""
+    is_pinned: bool = False
+    """Whether later decisions of the plan rely on ``nodes`` and ``devices``."""
 
 
 class Job:
@@ -58,6 +64,8 @@ class Job:
     saved_s = 0.0
     """Its ``done_s`` when a job policy last stopped it."""
     was_interrupted = False
+    is_charged = False
+    """Whether ``done_s`` accounts for its last interruption. It does at once if a job policy stops it by a rule."""
     has_stalled = False
     """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
     follows_plan = False
@@ -131,6 +139,8 @@ class JobStore:
         self.can_shrink = False
         """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
         self.start_overhead_s = 0.0
+        self.head_start_s: Callable[[PodView], float] | None = None
+        """Returns the saved work that a pod begins with, less the overhead of its start, if that is known."""
         self._objects = objects
         self.by_key: dict[Hashable, Job] = {}
         self.states = JobStates()
@@ -228,6 +238,7 @@ class JobStore:
 
     def charge_restart(self, job: Job, now: int, overhead_s: float, saves_every_s: float = 0) -> None:
         """Set back the ``done_s`` of a job that stops now, by its unsaved work and the overhead of resuming."""
+        job.is_charged = True
         row = job.row
         done = row.done_s + row.done_s_rate * (now - row.since) / SECOND
         unsaved = max(done - job.saved_s + 1e-9, 0) % saves_every_s if saves_every_s else 0  # despite rounding
@@ -296,6 +307,8 @@ class JobStore:
             row.ran_s += row.ran_s_rate * elapsed
             row.service += row.service_rate * elapsed
             row.done_s += row.done_s_rate * elapsed
+        if job.was_interrupted and not (placed and row.ran_s_rate):
+            self._set_back(job)
         row.since, row.ran_s_rate, row.service_rate = now, placed > 0, placed and placed * service_rate(pod)
         row.done_s_rate = curve.at(placed / pods) if curve else placed > 0
         self.changed[job] = None
@@ -303,6 +316,14 @@ class JobStore:
             self.columns.update(row)
         else:
             self._list(job, exists and job not in self._hidden)
+
+    def _set_back(self, job: Job) -> None:
+        """Follow what an interrupted job has kept, as after a crash, until it runs again."""
+        if not (job.is_charged or job.curve) and job.pods and self.head_start_s is not None:
+            job.row.done_s = min(map(self.head_start_s, job.pods.values()))
+            job.saved_s = max(job.row.done_s, job.saved_s)
+        if job.nodes:
+            job.is_charged = False
 
     def _list(self, job: Job, is_listed: bool) -> None:
         """Give a job its row in the table, or take that away."""
@@ -325,9 +346,15 @@ class JobStore:
 
     def placement(self, job: Job) -> Placement:
         """Return where a job's pods are or are about to be."""
-        if job.placed is None or job.placed[0] != self.capacity.table.structure:
-            nodes = [*job.nodes.values(), *(job.start.nodes if job.start else ())]
-            job.placed = self.capacity.table.structure, self.capacity.placement(nodes, job.shapes_at(len(nodes)))
+        capacity = self.capacity
+        version = 2 * capacity.table.structure + capacity.shares_gpus
+        if job.placed is None or job.placed[0] != version:
+            nodes = list(job.nodes.values())
+            devices = list(map(capacity.table.devices_of, job.nodes)) if capacity.shares_gpus else []
+            if job.start is not None:
+                nodes += job.start.nodes
+                devices += job.start.devices
+            job.placed = version, capacity.placement(nodes, job.shapes_at(len(nodes)), devices)
         return job.placed[1]
 
 

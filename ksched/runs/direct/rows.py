@@ -183,6 +183,13 @@ class Rows(RowOwner):
                 timer = self._kernel.call_at(now + sum(self._work_of(row)), self._exit, [row], priority=END)
             row.exit = timer
 
+    def head_start(self, uid: str) -> int | None:
+        row = self._by_uid.get(uid)
+        if row is None:
+            return None
+        saved, overhead = row.submission.saved.get(row.position, (0, self._overhead))
+        return saved - overhead
+
     def _work_of(self, row: PodRow) -> tuple[int, int]:
         """Return the work that is left for a pod, and the overhead of its start (ns)."""
         run_ns, saved = row.submission.arrival.run_ns[row.position] or 0, row.submission.saved.get(row.position)

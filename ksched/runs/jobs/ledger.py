@@ -25,6 +25,7 @@ from ksched.tables import PodView, SpecInfo, compile_spec
 from ksched.tables.pod_view import completion_index
 from ksched.traces.pod_templates import pods_of
 from ksched.traces.replay import Arrival
+from ksched.units import SECOND
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
@@ -103,6 +104,10 @@ class CountedPods:
     def suspend(self, uids: Sequence[str], overhead: int) -> bool:
         """Return whether the pods of a job, which are about to be stopped, can save their work without objects."""
         return False
+
+    def head_start(self, uid: str) -> int | None:
+        """Return :meth:`WorkProgress.head_start` of a pod; None if it is not one of these."""
+        return None
 
 
 class JobLedger:
@@ -298,6 +303,13 @@ class JobLedger:
             if uid in self.attempts:
                 self.attempts[uid].is_suspended = True
                 self.progress.suspend(uid, overhead)
+
+    def head_start_s(self, pod: PodView) -> float:
+        """Return the work that earlier attempts have saved for a pod, less the overhead of its start."""
+        head_start = self.counted_pods.head_start(pod.uid)
+        if head_start is None:
+            head_start = self.progress.head_start(pod.pod, (pod.workload, pod.index))
+        return head_start / SECOND
 
     def record_suspension(self, pod: PodView, replica: int, overhead: int, *, has_worked: bool) -> None:
         """Note that the pod of a counted replica has stopped and saved its work, and resumes with an ``overhead``."""

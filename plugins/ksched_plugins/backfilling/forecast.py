@@ -1,4 +1,4 @@
-"""A forecast of free capacity from estimated run times. Times are whole microseconds, as floats."""
+"""The forecast by cluster totals that ksched 0.5.0 offered to job policies. Times are whole microseconds, as floats."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ import numpy as np
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.jobs.capacity import Placement
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
-
-US = 1e6
-"""A second, which is also how much longer a job that has overrun its estimate is expected to run."""
+from ksched_plugins.backfilling.bookings import US as US
 
 
 class CapacityForecast:

@@ -126,6 +126,16 @@ class WorkProgress:
         """Take over the ``saved`` work of a replica that was suspended, and the ``overhead`` of its next start."""
         self._saved[work], self._resume_overheads[work] = saved, overhead
 
+    def head_start(self, pod: Pod, work: Work) -> int:
+        """Return the saved work that a pod begins with, less the overhead of its start (ns)."""
+        run = self._runs.get(pod.metadata.uid or "")
+        if run is not None:
+            return run.done - run.restart
+        saved = self._saved.get(work, 0)
+        if not saved:
+            return -self.start_overhead
+        return saved - self._resume_overheads.get(work, self._restart(pod))
+
     def stop(self, uid: str) -> None:
         """Note that a pod's process has exited or received a signal."""
         run = self._runs.get(uid)

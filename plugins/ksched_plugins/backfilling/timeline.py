@@ -1,0 +1,99 @@
+"""The free amounts of each node over time. Times are whole microseconds, as floats."""
+
+from __future__ import annotations
+
+from math import inf
+
+import numpy as np
+
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
+
+
+class Timeline:
+    """A step function for each node, from ``now`` on. The steps of all nodes are in one array, sorted by node and time.
+
+    Args:
+        now: The present.
+        free: The present free amounts, int64[nodes, amounts].
+        nodes: The node of each later change.
+        times: Its time. Infinite ones never happen.
+        changes: What it adds, int64[changes, amounts].
+
+    Attributes:
+        nodes: The node of each step.
+        free: What is free during each step, int64[steps, amounts].
+    """
+
+    def __init__(self, now: float, free: Int64Array, nodes: IntArray, times: FloatArray, changes: Int64Array) -> None:
+        self._all = np.arange(len(free))
+        nodes = np.concatenate([self._all, nodes])
+        times = np.concatenate([np.full(len(free), now), np.maximum(times, now)])
+        order = np.lexsort((times, nodes))
+        nodes = nodes[order]
+        times = times[order]
+        sums = np.add.accumulate(np.concatenate([free, changes]).take(order, 0))
+        firsts = nodes.searchsorted(self._all)
+        ends = np.empty_like(times)
+        ends[:-1] = times[1:]
+        ends[firsts - 1] = inf
+        lasting = (times < ends).nonzero()[0]
+        self.nodes: IntArray = nodes[lasting]
+        # The sums run through all nodes, so each node's begin with what the nodes before it have added.
+        self.free: Int64Array = sums.take(lasting, 0) - (sums.take(firsts, 0) - free).take(self.nodes, 0)
+        self._begins: FloatArray = times[lasting]
+        self._ends: FloatArray = ends[lasting]
+
+    def least(self, begin: float, end: float) -> Int64Array:
+        """Return what stays free on each node throughout an interval, int64[nodes, amounts]."""
+        steps = ((self._begins < end) & (self._ends > begin)).nonzero()[0]
+        least: Int64Array = np.minimum.reduceat(self.free.take(steps, 0), self.nodes[steps].searchsorted(self._all))
+        return least
+
+    def add(self, begin: float, end: float, nodes: IntArray, amounts: Int64Array) -> None:
+        """Add amounts, a row for each of some distinct nodes, during an interval."""
+        positions = np.full(len(self._all), -1)
+        positions[nodes] = np.arange(len(nodes))
+        is_changed = positions >= 0
+        self._split(is_changed, begin)
+        self._split(is_changed, end)
+        steps = (is_changed[self.nodes] & (self._begins < end) & (self._ends > begin)).nonzero()[0]
+        self.free[steps] += amounts.take(positions[self.nodes[steps]], 0)
+
+    def _split(self, nodes: BoolArray, time: float) -> None:
+        is_split = nodes[self.nodes] & (self._begins < time) & (time < self._ends)
+        split = is_split.nonzero()[0]
+        if not len(split):
+            return
+        copies = is_split + 1
+        self.nodes = self.nodes.repeat(copies)
+        self.free = self.free.repeat(copies, 0)
+        self._begins = self._begins.repeat(copies)
+        self._ends = self._ends.repeat(copies)
+        first_halves = split + np.arange(len(split))
+        self._ends[first_halves] = time
+        self._begins[first_halves + 1] = time
+
+    def starts(self, counts: Int64Array, pods: int, length: float) -> FloatArray:
+        """Return, in order, the beginnings of steps from which ``pods`` fit for a ``length`` without changing nodes.
+
+        ``counts`` is how many of them fit during each step.
+        """
+        if len(self._all) == 1:
+            shortages = np.where(counts < pods, self._begins, inf)
+            next_shortage = np.minimum.accumulate(shortages[::-1])[::-1]
+            return self._begins[next_shortage >= self._begins + length]
+        # Cut the counts into layers. Each unbroken run of a layer takes so many pods, if they start early enough.
+        counts = np.minimum(counts, pods)
+        levels = np.unique(counts[counts > 0])
+        is_open = counts >= levels[:, None]
+        continues = np.zeros((len(levels), len(counts) + 1), dtype=np.bool_)
+        continues[:, 1:-1] = is_open[:, :-1] & is_open[:, 1:] & (self._ends[:-1] < inf)
+        layers, firsts = (is_open & ~continues[:, :-1]).nonzero()
+        lasts = (is_open & ~continues[:, 1:]).nonzero()[1]
+        times = np.unique(self._begins)
+        opens = times.searchsorted(self._begins[firsts])
+        closes = np.maximum((times + length).searchsorted(self._ends[lasts], "right"), opens)
+        heights = np.diff(levels, prepend=0)[layers]
+        size = len(times) + 1
+        fitting = np.add.accumulate(np.bincount(opens, heights, size) - np.bincount(closes, heights, size))
+        return times[fitting[:-1] >= pods]
