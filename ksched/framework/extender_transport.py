@@ -11,13 +11,13 @@ import http.client
 import json
 from collections.abc import Callable, Iterable
 from contextlib import closing
-from importlib import import_module
 from typing import Any
 from urllib.parse import urlsplit
 
 from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.configuration import ExtenderSpec
+from ksched.framework.configure.plugin_modules import plugin_module
 
 _PYTHON = "python:"
 
@@ -40,7 +40,7 @@ def _imported(prefix: str) -> Any:
     reference = prefix.removeprefix(_PYTHON)
     module, _, name = reference.partition(":")
     try:
-        return getattr(import_module(module), name)
+        return getattr(plugin_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
         raise InputError(
             f"extender {reference!r} cannot be imported: {error}", hint="write urlPrefix: python:module:function"

@@ -93,7 +93,8 @@ def test_interleaved_runs_and_writes_equal_those_of_a_fresh_process(folder):
     assert next(module.tickets) == 0
 
 
-@pytest.mark.parametrize("is_entry_point", [False, True])
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("is_entry_point", [True, False])
 def test_a_named_plugin_runs_as_it_is_in_memory_and_its_caller_is_warned(folder, capsys, monkeypatch, is_entry_point):
     reference, module = imported(STATEFUL, folder)
     if is_entry_point:
@@ -118,6 +119,7 @@ def test_a_stateless_named_plugin_gets_no_warning(folder, capsys):
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["name", "class", "instance"])
 def test_without_isolation_the_callers_objects_run_every_time(folder, way):
     reference, module = imported(PLUGIN.format("", "self.last = pod.name; Mine.calls += 1; n = 1"), folder)
@@ -132,6 +134,7 @@ def test_without_isolation_the_callers_objects_run_every_time(folder, way):
         ksched.evaluate(policies, JOBS, isolate=False, jobs=2, **QUIET)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["file", "package", "cell"])
 def test_an_open_file_is_shared_and_opened_once(folder, way, capsys):
     source = PLUGIN.format(f"out = open({str(folder / 'log')!r}, 'w')", "out.write('x'); n = 1")
@@ -179,6 +182,7 @@ COUNTERS = {
 }
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["file", "package"])
 def test_a_copy_behaves_like_its_module(folder, way):
     policies = {name: submitted(PLUGIN.format(*parts), way, folder) for name, parts in COUNTERS.items()}
@@ -186,6 +190,7 @@ def test_a_copy_behaves_like_its_module(folder, way):
     assert nodes == dict.fromkeys(COUNTERS, nodes["reference"])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["file", "package", "cell"])
 def test_a_model_is_loaded_once_and_again_when_its_file_changes(folder, way):
     log = folder / "loads"
@@ -203,6 +208,7 @@ def test_a_model_is_loaded_once_and_again_when_its_file_changes(folder, way):
     assert log.read_text() == "xx"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["file", "package"])
 def test_the_copies_of_finished_runs_are_freed(folder, way):
     def alive():

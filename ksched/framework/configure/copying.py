@@ -1,11 +1,12 @@
-"""Copy the user's modules within one process, and tell whether a copy's variables have changed."""
+"""Copy the user's modules and instances within one process, and tell whether a copy's variables have changed."""
 
 from __future__ import annotations
 
 import io
 import pickle
+import sys
 import zlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
@@ -13,8 +14,9 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.configure.models import loaded_models
-from ksched.framework.configure.pickling import CodePickler, UserCode, last, own_variables, quiet_pickling, unpickle
+from ksched.framework.configure.pickling import NOWHERE, CodePickler, UserCode, own_variables, quiet_pickling, unpickle
 from ksched.framework.configure.private_copy import PrivateCopy, note_user_code
+from ksched.framework.configure.structure import SCALARS, last
 
 
 class _Kept:
@@ -25,57 +27,143 @@ class _Kept:
 
 
 class _Unpickler(pickle.Unpickler):
-    kept: dict[int, object]
+    def __init__(self, file: io.BytesIO, kept: dict[int, object]) -> None:
+        super().__init__(file)
+        self._kept = kept
 
     def persistent_load(self, key: int) -> object:
-        return self.kept[key]
+        return self._kept[key]
 
 
-class Copier(CodePickler):
+class _Globals:
+    """Stands for a module of which only the variables are at hand."""
+
+    def __init__(self, variables: dict[str, Any]) -> None:
+        self.__dict__ = variables
+
+
+class _LocalPickler(CodePickler):
+    """Pickles for this process, in which a copy can refer to what never changes or cannot be copied.
+
+    Args:
+        file: Receives the pickle.
+        user_code: What is copied.
+        kept: By the ``id`` of an object, what a copy gets in its place. The pickler adds to it.
+    """
+
+    def __init__(self, file: Any, user_code: UserCode, kept: dict[int, object]) -> None:
+        self.kept = kept
+        self._models = loaded_models()
+        super().__init__(file, user_code, whole_modules=True)
+
+    def persistent_id(self, obj: Any) -> int | None:
+        if type(obj) is _Kept:
+            obj = obj.obj
+        elif id(obj) not in self._models and id(obj) not in self.kept:
+            return None
+        self.kept.setdefault(id(obj), obj)
+        return id(obj)
+
+    def reducer_override(self, obj: Any) -> Any:
+        if not self.is_constant(obj):
+            reduced = super().reducer_override(obj)
+            if not isinstance(reduced, str):  # the name of a global variable
+                return reduced
+        return last, (_Kept(obj),)
+
+    def is_constant(self, obj: object) -> bool:
+        """Return whether an object needs no copy."""
+        if isinstance(obj, np.ndarray):
+            return not any(isinstance(array, np.ndarray) and array.flags.writeable for array in (obj, obj.base))
+        if isinstance(obj, type):
+            return not self.user_code.defines(obj)
+        return isinstance(obj, CodeType)
+
+    def share(self, obj: object) -> Any:
+        return last, (_Kept(obj),)
+
+
+class Copier(_LocalPickler):
     """Copies modules one after another. What two of them have in common is copied once."""
 
     def __init__(self, destination: PrivateCopy) -> None:
         self._stream = io.BytesIO()
-        self._models = loaded_models()
-        super().__init__(self._stream, UserCode(), whole_modules=True)
+        super().__init__(self._stream, UserCode(), {})
         self._destination = destination
-        self._unpickler = _Unpickler(self._stream)
-        self._unpickler.kept = {}
+        self._unpickler = _Unpickler(self._stream, self.kept)
+        self._known_modules: set[str] = set()
+        self._replaced: list[object] = []
+        """Holds the originals that ``kept`` replaces, so that their IDs are not reused."""
 
     def copy(self, module: ModuleType) -> ModuleType:
         """Copy a module, and the user's modules that it refers to."""
         self.user_code.packages.add(module.__name__.partition(".")[0])
+        for name, earlier in self._destination.modules.items():
+            if name not in self._known_modules and name in sys.modules:
+                self._reuse(sys.modules[name], earlier)
         self.dump(module)
         note_user_code(self._stream.tell())
         self._stream.seek(0)
         copied: ModuleType = unpickle(self._unpickler, self._destination)
         self._stream.seek(0)
         self._stream.truncate()
+        self._known_modules.update(self._destination.modules)
         return copied
 
-    def persistent_id(self, obj: Any) -> int | None:
-        if type(obj) is _Kept:
-            obj = obj.obj
-        elif id(obj) not in self._models:
-            return None
-        self._unpickler.kept[id(obj)] = obj
-        return id(obj)
-
-    def reducer_override(self, obj: Any) -> Any:
-        is_read_only = isinstance(obj, np.ndarray) and not obj.flags.writeable
-        is_library_class = isinstance(obj, type) and not self.is_users(obj)
-        if is_read_only or is_library_class or isinstance(obj, CodeType):
-            return last, (_Kept(obj),)
-        return super().reducer_override(obj)
+    def _reuse(self, original: ModuleType, copied: ModuleType) -> None:
+        """Let what another module has imported from ``original`` lead to the copy that a snapshot brought along."""
+        for name, value in own_variables(vars(original)).items():
+            if type(value) not in (*SCALARS, tuple) and name in vars(copied):
+                self._replaced.append(value)
+                self.kept.setdefault(id(value), vars(copied)[name])
 
     def namespace(self, variables: dict[str, Any]) -> object:
         namespace = super().namespace(variables)
         earlier = self._destination.modules.get(variables["__name__"]) if self.is_whole(variables) else None
-        return namespace if earlier is None else _Kept(earlier)  # a snapshot may have brought the module along
+        return namespace if earlier is None else _Kept(earlier)
 
     def share(self, obj: object) -> Any:
         self._destination.share(obj)
-        return last, (_Kept(obj),)
+        return super().share(obj)
+
+
+class _InstancePickler(_LocalPickler):
+    """Stops at classes, modules and global variables."""
+
+    def is_constant(self, obj: object) -> bool:
+        return isinstance(obj, type | ModuleType) or super().is_constant(obj)
+
+    def is_whole(self, variables: dict[str, Any]) -> bool:
+        return False
+
+    def namespace(self, variables: dict[str, Any]) -> object:
+        return _Kept(_Globals(variables))
+
+    def needed_globals(self, function: FunctionType) -> dict[str, Any]:
+        return {}
+
+
+def instance_factory(instance: object, others: list[object], user_code: UserCode) -> Callable[[], object]:
+    """Return a function that copies an instance, except for what its classes, globals or ``others`` refer to as well.
+
+    Unlike with ``copy.deepcopy``, the copy's closures, bound methods and array views lead to its own attributes.
+    """
+    own = _InstancePickler(NOWHERE, user_code, {})
+    own.dump(instance)
+    boundary = [own_variables(vars(obj)) if type(obj) is _Globals else obj for obj in own.kept.values()]
+    outside = _LocalPickler(NOWHERE, user_code, {})
+    outside.dump([boundary, others])
+    common = {key: obj for key, (_, obj) in outside.memo.copy().items()}
+    stream = io.BytesIO()
+    _InstancePickler(stream, user_code, common).dump(instance)
+    content = stream.getvalue()
+
+    def copy_instance() -> object:
+        note_user_code(len(content))
+        with quiet_pickling():
+            return _Unpickler(io.BytesIO(content), common).load()
+
+    return copy_instance
 
 
 class _Checksum(pickle.Pickler):

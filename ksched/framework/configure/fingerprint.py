@@ -16,11 +16,10 @@ from typing import Any
 from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.models import Loader, loaded_models
 from ksched.framework.configure.pickling import LIBRARY_FOLDERS, CodePickler, used_globals
+from ksched.framework.configure.structure import LAZY_ANNOTATIONS
 
 _DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
 """Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""
-_LAZY_ANNOTATIONS = ("__annotate_func__", "__annotations_cache__")
-"""From Python 3.14 on. The function refers to the whole namespace of its class."""
 
 
 def editable_file(module: str) -> Path | None:
@@ -91,7 +90,7 @@ class Fingerprint:
         return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
 
     def _class_parts(self, cls: type) -> list[Any]:
-        members = {name: one for name, one in vars(cls).items() if not name.startswith(_DERIVED + _LAZY_ANNOTATIONS)}
+        members = {name: one for name, one in vars(cls).items() if not name.startswith(_DERIVED + LAZY_ANNOTATIONS)}
         return [cls.__name__, cls.__bases__, members, vars(cls).get("__pydantic_fields__")]
 
     def _function_parts(self, function: FunctionType) -> list[Any]:

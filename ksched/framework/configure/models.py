@@ -7,14 +7,18 @@ import os
 import threading
 import uuid
 from collections.abc import Callable
+from types import FunctionType, ModuleType
 from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 import numpy as np
 
 from ksched.framework.configure.global_generators import kept_generators
+from ksched.framework.configure.structure import SCALARS
 
 P = ParamSpec("P")
 R = TypeVar("R")
+_MOST_PARTS = 1000
+"""A longer tuple or dict is data, not a collection of models."""
 
 
 class LoadedModel(NamedTuple):
@@ -25,6 +29,8 @@ class LoadedModel(NamedTuple):
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
     files: list[tuple[int, int]]
+    keys: tuple[Any, ...] = ()
+    """For an item of the result, what leads to it."""
 
 
 _by_call: dict[tuple[Any, ...], LoadedModel] = {}
@@ -41,16 +47,19 @@ class Loader(Generic[P, R]):
         self.definition = uuid.uuid4().hex
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
-        # The key has no definition, so that a cell that is executed again replaces its model.
-        call = (self.__module__, vars(self).get("__qualname__"), args, *kwargs.items())
+        # A cell that is executed again replaces its model. Lambdas and local functions have no name of their own.
+        name = vars(self).get("__qualname__", "<unnamed>")
+        call = (self.__module__, self.definition if "<" in name else name, args, *kwargs.items())
         files = [_file_state(path) for path in (*args, *kwargs.values()) if isinstance(path, str | os.PathLike)]
         with _lock:
             loaded = _by_call.get(call)
             if loaded is None or loaded.loader.definition != self.definition or loaded.files != files:
                 if loaded is not None:
-                    _by_id.pop(id(loaded.model), None)
+                    for key in _with_parts(loaded):
+                        _by_id.pop(key, None)
                 loaded = LoadedModel(self._load(*args, **kwargs), self, args, kwargs, files)
-                _by_call[call] = _by_id[id(loaded.model)] = loaded
+                _by_call[call] = loaded
+                _by_id.update(_with_parts(loaded))
         model: R = loaded.model
         return model
 
@@ -88,6 +97,18 @@ def load_once(function: Callable[P, R]) -> Callable[P, R]:
 def loaded_models() -> dict[int, LoadedModel]:
     """Return the models of this process by their ``id``."""
     return _by_id
+
+
+def _with_parts(loaded: LoadedModel) -> dict[int, LoadedModel]:
+    """Index a result and its items by ``id``, so that ``model, scaler = load()`` shares both."""
+    model = loaded.model
+    parts = {id(model): loaded}
+    if isinstance(model, tuple | dict) and len(model) <= _MOST_PARTS:
+        items = model.items() if isinstance(model, dict) else enumerate(model)
+        for key, item in items:
+            if not isinstance(item, (*SCALARS, tuple, type, FunctionType, ModuleType)):  # others may use these too
+                parts[id(item)] = loaded._replace(model=item, keys=(key,))
+    return parts
 
 
 def _file_state(path: str | os.PathLike[str]) -> tuple[int, int]:

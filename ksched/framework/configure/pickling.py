@@ -10,13 +10,11 @@ from __future__ import annotations
 import dis
 import functools
 import importlib
-import itertools
 import marshal
 import pickle
 import sys
-import threading
 import warnings
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
@@ -24,10 +22,11 @@ from types import CellType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Protocol
 
 import cloudpickle
-import numpy as np
 
 from ksched._compat.deprecation import silenced
 from ksched.framework.configure.loaded_modules import nested_code
+from ksched.framework.configure.reducers import reduce_known, reduce_type_variable, set_attributes
+from ksched.framework.configure.structure import Call, last, reduce_class, reduce_instance
 
 LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
 NOWHERE = SimpleNamespace(write=id)
@@ -38,7 +37,6 @@ _CONTAINER_MODULES = ("builtins", "collections", "functools", "types", "ksched",
 _IMPORT_ATTRIBUTES = ("__name__", "__package__", "__file__", "__path__")
 _INTERPRETER_ATTRIBUTES = ("__builtins__", "__spec__", "__loader__", "__cached__", "__warningregistry__")
 _FUNCTION_ATTRIBUTES = ("__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__")
-_registry_lock = threading.Lock()
 
 
 class UserCode:
@@ -61,6 +59,11 @@ class UserCode:
             return False
         return top in self.packages or not self._is_installed(place)
 
+    def defines(self, cls: type) -> bool:
+        """Return whether a class is written in the user's code."""
+        is_written_in_python = isinstance(vars(cls).get("__module__"), str)
+        return is_written_in_python and cls.__module__ in self
+
 
 class _Namespace:
     """The globals of a module or cell. They are unpickled as a new module, with all variables if ``is_whole``."""
@@ -75,18 +78,8 @@ class _Namespace:
             attributes["__path__"] = list(attributes["__path__"])
         # One by one and in the order of definition, since unpickling an object may run code that needs earlier ones.
         items = own_variables(self.variables).items() if self.is_whole else ()
-        assignments = [_Call(setattr, self, name, value) for name, value in items]
+        assignments = [Call(setattr, self, name, value) for name, value in items]
         return new_module, (attributes, self.is_whole), assignments, None, None, last
-
-
-class _Call:
-    """Is unpickled as the result of a call."""
-
-    def __init__(self, function: Callable[..., Any], *args: Any) -> None:
-        self._reduced = (function, args)
-
-    def __reduce__(self) -> Any:
-        return self._reduced
 
 
 class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -101,6 +94,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         self.user_code = user_code
         self.whole_modules = whole_modules
         self._namespaces: dict[int, _Namespace] = {}
+        self._classes: set[int] = set()
         self._probe = _Probe(user_code)
 
     def share(self, obj: object) -> Any:
@@ -112,7 +106,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
             super().dump(obj)
 
     def reducer_override(self, obj: Any) -> Any:
-        if isinstance(obj, _Namespace | _Call):
+        if isinstance(obj, _Namespace | Call):
             return NotImplemented
         if isinstance(obj, CodeType):  # cloudpickle may drop the name of its file, which errors have to show
             return marshal.loads, (marshal.dumps(obj),)
@@ -120,22 +114,22 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
             return self._reduce_module(obj)
         if isinstance(obj, FunctionType):
             return self._reduce_function(obj)
-        if isinstance(obj, CellType):
-            return _reduce_cell(obj)
+        if reduced := reduce_known(obj):
+            return reduced
         cls = obj if isinstance(obj, type) else type(obj)
-        if not self.is_users(cls):
+        if not self.user_code.defines(cls):
             return super().reducer_override(obj) if obj is cls else self._reduce_library_object(obj)
         module = sys.modules.get(cls.__module__)
         if module is not None and self.is_whole(vars(module)) and id(vars(module)) not in self._namespaces:
             # Its module comes first, so that nothing there meets a class that is still empty.
             return last, (module, obj)
         if obj is cls:
-            return self._reduce_class(cls)
-        return self._reduce_object(obj)
-
-    def is_users(self, cls: type) -> bool:
-        """Return whether a class is written in the user's code."""
-        return _is_users(cls, self.user_code)
+            self._classes.add(id(cls))
+            return reduce_class(cls, list(filter(self.user_code.defines, cls.__mro__[1:])))
+        if id(cls) not in self._classes:  # the class may hold this very object, which must be made only once
+            self._classes.add(id(cls))
+            return last, (cls, obj)
+        return self._reduce_object(obj, is_users=True)
 
     def is_whole(self, variables: dict[str, Any]) -> bool:
         """Return whether all of these globals are copied. Those of a script or notebook never are."""
@@ -146,6 +140,10 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         if id(variables) not in self._namespaces:
             self._namespaces[id(variables)] = _Namespace(variables, self.is_whole(variables))
         return self._namespaces[id(variables)]
+
+    def needed_globals(self, function: FunctionType) -> dict[str, Any]:
+        """Return the global variables that a function has to bring along."""
+        return {} if self.is_whole(function.__globals__) else used_globals(function)
 
     def library_of(self, function: FunctionType) -> ModuleType | None:
         """Return the library's module whose globals a function has; None for the user's and for generated code."""
@@ -166,29 +164,18 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
             return NotImplemented
         # A library's function that gets here is a closure, such as a decorator's wrapper of the user's function.
         owner = library or self.namespace(function.__globals__)
-        is_complete = library is not None or self.is_whole(function.__globals__)
-        used = {} if is_complete else used_globals(function)
+        used = {} if library else self.needed_globals(function)
         attributes = {name: getattr(function, name) for name in _FUNCTION_ATTRIBUTES} | vars(function)
         with suppress(NameError):  # from Python 3.14 on, reading them evaluates them
             attributes["__annotations__"] = function.__annotations__
         state = (attributes, used, [] if library else _used_submodules(function, self.user_code))
         return new_function, (function.__code__, owner, function.__closure__), state, None, None, fill_function
 
-    def _reduce_class(self, cls: type) -> Any:
-        with _by_value(sys.modules.get(cls.__module__)):
-            make, (*args, _, extra), state, _, _, fill = super().reducer_override(cls)
-        # Without cloudpickle's tracking id. With it, unpickling in this process would overwrite the user's class.
-        return make, (*args, None, extra), (fill, state), None, None, fill_class
-
     def _reduce_library_object(self, obj: Any) -> Any:
-        if isinstance(obj, functools.cached_property):
-            return functools.cached_property, (obj.func,), {"attrname": obj.attrname}
         if isinstance(obj, _CACHED_FUNCTION) and (obj.__module__ in self.user_code or not _is_importable(obj)):
             return cached, (obj.__wrapped__, obj.cache_parameters())
-        if isinstance(obj, itertools.count):  # Python 3.14 does not pickle it
-            return itertools.count, tuple(map(_number, repr(obj)[len("count(") : -1].split(", ")))
-        if type(obj) is np.ndarray:
-            return _reduce_array(obj)
+        if (reduced := reduce_type_variable(obj)) and obj.__module__ in self.user_code:
+            return reduced
         if variable := self._probe.library_variable(obj):  # such as a sentinel, or the global random generator
             return getattr, variable
         is_container = type(obj).__module__.partition(".")[0] in _CONTAINER_MODULES
@@ -196,10 +183,10 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
             return self._reduce_object(obj)
         return self.share(obj)
 
-    def _reduce_object(self, obj: Any) -> Any:
+    def _reduce_object(self, obj: Any, *, is_users: bool = False) -> Any:
         reducer = self.dispatch_table.get(type(obj))
         try:
-            return reducer(obj) if reducer else obj.__reduce_ex__(5)
+            return reducer(obj) if reducer else reduce_instance(obj, is_users=is_users)
         except Exception:
             return self.share(obj)
 
@@ -238,7 +225,7 @@ class _TrialPickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     def reducer_override(self, obj: Any) -> Any:
         is_code = isinstance(obj, type | FunctionType | ModuleType | _CACHED_FUNCTION)
-        if obj is not object and (is_code or _is_users(type(obj), self._user_code)):
+        if obj is not object and (is_code or self._user_code.defines(type(obj))):
             return object, ()
         return NotImplemented
 
@@ -265,11 +252,6 @@ def quiet_pickling() -> Iterator[None]:
         yield
 
 
-def _is_users(cls: type, user_code: UserCode) -> bool:
-    is_written_in_python = isinstance(vars(cls).get("__module__"), str)
-    return is_written_in_python and cls.__module__ in user_code
-
-
 def _used_submodules(function: FunctionType, user_code: UserCode) -> list[ModuleType]:
     """List what another process must import for a function to use a name such as ``xml.dom``."""
     names = dict.fromkeys(name for code in nested_code(function.__code__) for name in code.co_names)
@@ -288,40 +270,6 @@ def _is_importable(function: Any) -> bool:
     return owner is function
 
 
-def _number(text: str) -> float:
-    return int(text) if text.lstrip("-").isdigit() else float(text)
-
-
-def _reduce_cell(cell: CellType) -> Any:
-    try:
-        return CellType, (), {"cell_contents": cell.cell_contents}, None, None, set_attributes
-    except ValueError:  # it is empty
-        return CellType, ()
-
-
-def _reduce_array(array: np.ndarray[Any, Any]) -> Any:
-    """Keep a view a view, as of a layer's weights in one vector of parameters."""
-    base = array.base
-    is_plain_view = type(base) is np.ndarray and base.flags.c_contiguous and not base.dtype.hasobject
-    if base is None or not (is_plain_view and array.size and array.flags.writeable):
-        return array.__reduce_ex__(5)
-    offset = array.ctypes.data - base.ctypes.data
-    return np.ndarray, (array.shape, array.dtype, base, offset, array.strides)
-
-
-@contextmanager
-def _by_value(module: ModuleType | None) -> Iterator[None]:
-    with _registry_lock:
-        is_needed = module is not None and module.__name__ not in cloudpickle.list_registry_pickle_by_value()
-        if is_needed:
-            cloudpickle.register_pickle_by_value(module)
-        try:
-            yield
-        finally:
-            if is_needed:
-                cloudpickle.unregister_pickle_by_value(module)
-
-
 # -- unpickling ---------------------------------------------------------------------------------------------
 
 
@@ -332,39 +280,24 @@ class Destination(Protocol):
         """Take a new module, before it gets its variables."""
 
 
-_loading: ContextVar[tuple[Destination, list[Callable[[], None]]]] = ContextVar("loading")
+_loading: ContextVar[Destination] = ContextVar("loading")
 
 
 def unpickle(unpickler: pickle.Unpickler, destination: Destination) -> Any:
     """Load the next object that a :class:`CodePickler` wrote."""
-    last_steps: list[Callable[[], None]] = []
-    token = _loading.set((destination, last_steps))
+    token = _loading.set(destination)
     try:
         with quiet_pickling():
-            obj = unpickler.load()
+            return unpickler.load()
     finally:
         _loading.reset(token)
-    for step in last_steps:
-        step()
-    return obj
-
-
-def last(*values: Any) -> Any:
-    """Return the last argument. The others only have to be unpickled before it."""
-    return values[-1]
-
-
-def set_attributes(obj: object, attributes: dict[str, Any]) -> None:
-    """Set attributes by name."""
-    for name, value in attributes.items():
-        setattr(obj, name, value)
 
 
 def new_module(attributes: dict[str, Any], is_whole: bool) -> ModuleType:
     """Make an empty module."""
     module = ModuleType("")
     set_attributes(module, attributes)
-    _loading.get()[0].adopt(module, is_whole)
+    _loading.get().adopt(module, is_whole)
     return module
 
 
@@ -378,15 +311,6 @@ def fill_function(function: FunctionType, state: tuple[dict[str, Any], dict[str,
     attributes, used, _ = state
     set_attributes(function, attributes)
     function.__globals__.update(used)
-
-
-def fill_class(cls: type, state: Any) -> None:
-    """Set a class's attributes. ``__init_subclass__`` comes last: it has done its work on the originals."""
-    fill, (attributes, slots) = state
-    if "__init_subclass__" in attributes:
-        hook = attributes.pop("__init_subclass__")
-        _loading.get()[1].append(functools.partial(setattr, cls, "__init_subclass__", hook))
-    fill(cls, (attributes, slots))
 
 
 def cached(function: Any, parameters: dict[str, Any]) -> Any:

@@ -10,7 +10,6 @@ import builtins
 import gc
 import io
 import logging
-import queue
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -49,6 +48,8 @@ class PrivateCopy:
         self.snapshots: dict[str, dict[str, type]] = {}
         self.shared: dict[int, object] = {}
         """What could not be copied, by its ``id``."""
+        self.weakly_held: list[object] = []
+        """The targets of weak references. What holds their originals may not have been copied."""
         self._originals: dict[str, ModuleType] = {} if like is None else like._originals
         self._printed: set[str] = set() if like is None else like._printed
         self._loaded: dict[str, ModuleType] = {}
@@ -177,7 +178,7 @@ class PrivateCopy:
     def _import_copy(self, name: str, fromlist: Sequence[str]) -> ModuleType:
         from ksched.framework.configure.pickling import UserCode
 
-        original = builtins.__import__(name, fromlist=fromlist)
+        original = self._import_original(name, fromlist)
         user_code = UserCode(module.partition(".")[0] for module in self.modules)
         if original.__name__ == "__main__" or original.__name__ not in user_code:
             return original
@@ -190,10 +191,27 @@ class PrivateCopy:
                 vars(self._copy(sys.modules[package])).setdefault(part, module)
         return self._copy(original)
 
+    def _import_original(self, name: str, fromlist: Sequence[str]) -> ModuleType:
+        """Import a module, and warn if executing it changes another one that this run has copied already."""
+        from ksched.framework.configure.copying import checksums
+
+        if name in sys.modules and all(hasattr(sys.modules[name], part) for part in fromlist):
+            return builtins.__import__(name, fromlist=fromlist)
+        watched = {key: sys.modules[key] for key in self.modules if key in sys.modules}
+        before = checksums(watched)
+        module = builtins.__import__(name, fromlist=fromlist)
+        after = checksums(watched)
+        if changed := [variable for variable in before if after.get(variable) != before[variable]]:
+            sys.stderr.write(  # at once, since the run may fail for this reason
+                f"warning: an import from {name} inside a function changed {changed[0]}, but not this run's copy of "
+                "it. Move that import to the top of the plugin's module\n"
+            )
+        return module
+
     def share(self, obj: object) -> None:
         """Note an object that cannot be copied. Locks and outputs change no result."""
         self.shared[id(obj)] = obj
-        is_output = isinstance(obj, logging.Handler | queue.Queue | queue.SimpleQueue) or hasattr(obj, "writerow")
+        is_output = isinstance(obj, logging.Handler) or hasattr(obj, "writerow")
         if isinstance(obj, io.IOBase):
             is_output = obj.closed or obj.writable()
         if not is_output and not isinstance(obj, _LOCKS):
@@ -202,7 +220,8 @@ class PrivateCopy:
     def _warn(self, subject: str) -> None:
         self._warnings.append(
             f"plugin state: {subject} cannot be copied, so runs share it, and results may depend on their order. "
-            "Create it in the plugin's __init__ or, if it never changes, in a function under @ksched.load_once"
+            "Create it in the plugin's __init__ and pass the class or, if it never changes, create it in a function "
+            "under @ksched.load_once"
         )
 
     @property

@@ -6,37 +6,38 @@ it. The plugins of one policy are in one file, so that they share variables. Eac
 
 from __future__ import annotations
 
-import copy
 import functools
 import gc
 import hashlib
 import importlib
 import inspect
 import io
+import operator
 import pickle
 import sys
 import threading
 import uuid
-from collections.abc import Iterable, Mapping
+import weakref
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from ksched.errors import InputError
+from ksched.framework.configure.copying import instance_factory
 from ksched.framework.configure.fingerprint import Fingerprint, editable_file
 from ksched.framework.configure.models import loaded_models
 from ksched.framework.configure.pickling import (
-    NOWHERE,
     CodePickler,
     UserCode,
     cached,
-    last,
     own_variables,
     quiet_pickling,
     unpickle,
 )
 from ksched.framework.configure.plugin_sources import Read, source_digest
 from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code
+from ksched.framework.configure.structure import last, new_class
 
 _PYTHON = "{}.{}".format(*sys.version_info)
 _PROCESS = uuid.uuid4().hex
@@ -150,48 +151,38 @@ def _load(path: Path, destination: PrivateCopy) -> dict[str, type]:
     if destination.modules:
         destination.watch()
     plugins = content if type(content) is dict else {"": content}
+    user_code = _code_of(plugins.values())
     classes = {}
     for name, plugin in plugins.items():
-        common = {id(plugin): plugin}
-        if not is_lent and not isinstance(plugin, type):
-            # What an instance has in common with its class or with other plugins must not be copied with it.
-            others = [type(plugin), *(other for other in plugins.values() if other is not plugin)]
-            common = _reachable(others) | destination.shared
-        classes[name] = _as_class(plugin, Identity(digest, modules), common)
+        make: Callable[..., object]
+        if isinstance(plugin, type):
+            make = plugin
+        elif is_lent:
+            make = functools.partial(last, plugin)
+        else:  # each scheduler starts from its own copy of the instance
+            others = [other for other in plugins.values() if other is not plugin]
+            make = instance_factory(plugin, others, user_code)
+        classes[name] = _as_class(plugin, make, Identity(digest, modules), user_code)
     return classes
 
 
-def _as_class(plugin: Any, identity: Identity, common: dict[int, object]) -> type:
+def _as_class(plugin: Any, make: Callable[..., object], identity: Identity, user_code: UserCode) -> type:
     cls = plugin if isinstance(plugin, type) else type(plugin)
     members: dict[str, Any] = {
         "__snapshot__": identity,
         "__doc__": cls.__doc__,
         "__module__": cls.__module__,
+        "__new__": lambda _, *args, **kwargs: make(*args, **kwargs),
     }
     if plugin is cls:
-        members["__new__"] = lambda _, *args, **kwargs: cls(*args, **kwargs)
         members["__signature__"] = inspect.signature(cls)
-    else:  # each scheduler starts from its own copy of the instance, which has its arguments already
-        members["__new__"] = lambda _: _copy_instance(plugin, common)
-        members |= {"Args": None, "name": getattr(plugin, "name", None)}
-    return type(cls.__name__, (cls,), members)
-
-
-def _copy_instance(plugin: object, common: dict[int, object]) -> object:
-    models = {key: loaded.model for key, loaded in loaded_models().items()}
-    with quiet_pickling():
-        return copy.deepcopy(plugin, common | models)
+    else:  # it has its arguments already
+        members |= {"__signature__": inspect.Signature(), "Args": None, "name": getattr(plugin, "name", None)}
+    return new_class(type(cls), cls.__name__, (cls,), members, list(filter(user_code.defines, cls.__mro__)))
 
 
 def _code_of(plugins: Iterable[object]) -> UserCode:
     return UserCode(str(getattr(plugin, "__module__", "")).partition(".")[0] for plugin in plugins)
-
-
-def _reachable(plugins: list[object]) -> dict[int, object]:
-    """Return all that some plugins refer to, by ``id``."""
-    pickler = _Pickler(NOWHERE, _code_of(plugins), whole_modules=True)
-    pickler.dump(plugins)
-    return {key: obj for key, (_, obj) in pickler.memo.copy().items()}
 
 
 class _Pickler(CodePickler):
@@ -212,7 +203,7 @@ class _Pickler(CodePickler):
         loaded = self._models.get(id(obj))
         if loaded is None or obj is None or isinstance(obj, int):  # every None would look like the loader's
             return None
-        return "model", loaded.loader, loaded.args, loaded.kwargs
+        return "model", loaded.loader, loaded.args, loaded.kwargs, loaded.keys
 
     def share(self, obj: object) -> Any:
         token = f"{_PROCESS} {id(obj)}"
@@ -256,8 +247,8 @@ class _Unpickler(pickle.Unpickler):
 
     def persistent_load(self, key: tuple[Any, ...]) -> object:
         if key[0] == "model":
-            _, loader, args, kwargs = key
-            return loader(*args, **kwargs)
+            _, loader, args, kwargs, keys = key
+            return functools.reduce(operator.getitem, keys, loader(*args, **kwargs))
         obj = _find_shared(_Shared(*key[1:]))
         self.destination.share(obj)
         return obj
@@ -282,4 +273,6 @@ def _unpickle(payload: bytes, destination: PrivateCopy) -> Any:
     unpickler = _Unpickler(io.BytesIO(payload))
     unpickler.destination = destination
     with destination.loading():
-        return unpickle(unpickler, destination)
+        content = unpickle(unpickler, destination)
+    destination.weakly_held += filter(weakref.getweakrefcount, unpickler.memo.copy().values())
+    return content
