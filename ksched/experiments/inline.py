@@ -64,24 +64,32 @@ class Inputs:
     def experiment(self, keys: Mapping[str, Any], caller: str) -> Experiment:
         """Read the keys of an experiment file. Paths are relative to the working directory; errors name ``caller``."""
         keys = dict(keys)
-        for kind, convert in (("policy", self.submit), ("trace", self.trace)):
+        is_layered = len(_policy_layers(keys)) > 1
+        for kind, convert in (("policy", self.policy if is_layered else self.submit), ("trace", self.trace)):
             axes = keys.get("axes")
             if keys.get(kind) is not None:
                 keys[kind] = convert(keys[kind])
             elif isinstance(axes, Mapping) and isinstance(axes.get(kind), Mapping) and "target" not in axes[kind]:
                 keys["axes"] = {**axes, kind: {name: convert(value) for name, value in axes[kind].items()}}
-        (document,) = load_documents(yaml.safe_dump(self.plain(keys), sort_keys=False, allow_unicode=True), caller)
+        keys = self.plain(keys)
+        if is_layered:
+            self._submit_layers(_policy_layers(keys))
+        (document,) = load_documents(yaml.safe_dump(keys, sort_keys=False, allow_unicode=True), caller)
         return read_experiment(_Unnumbered(document), Path(caller).absolute())
 
     def submit(self, given: Any) -> dict[str, Any]:
         """Convert a policy like :meth:`policy`. A plugin that is named by its module is taken as it is in memory."""
         if isinstance(given, str):
             given = self.policy(given)
-        for reference in _names_in(given):
-            if registry.user_module_of(reference):
-                with suppress(InputError):  # planning reports it, with its place
-                    registry.find(reference)
+        _import_named(given)
         return dict(self.as_submitted(given, self.policy))
+
+    def _submit_layers(self, layers: list[list[Any]]) -> None:
+        """Submit fragments together and in place. They are merged, so a plugin needs one reference in all of them."""
+        fragments = [fragment for fragment in chain.from_iterable(layers) if isinstance(fragment, dict)]
+        _import_named(fragments)
+        for fragment, submitted in zip(fragments, self.as_submitted(fragments, self.plain_policy), strict=True):
+            fragment.update(submitted)
 
     def as_submitted(self, given: Any, convert: Callable[[Any], Any]) -> Any:
         """Convert a policy with snapshots of the plugins that it names in modules which are imported."""
@@ -236,6 +244,28 @@ class Inputs:
         return (self._folder or scratch_folder() / "inputs").absolute() / name
 
 
+def _policy_layers(keys: Mapping[str, Any]) -> list[list[Any]]:
+    """List the fragments of the ``policy`` key, and those of each axis that targets the policy."""
+    layers = [] if keys.get("policy") is None else [[keys["policy"]]]
+    axes = keys.get("axes")
+    if not isinstance(axes, Mapping):
+        return layers
+    for name, axis in axes.items():
+        if isinstance(axis, Mapping) and axis.get("target", name) == "policy":
+            values = axis.get("values") if "target" in axis else axis
+            if isinstance(values, Mapping):
+                layers.append(list(values.values()))
+    return layers
+
+
+def _import_named(policy: Any) -> None:
+    """Import the user's modules in which a policy names plugins."""
+    for reference in _names_in(policy):
+        if registry.user_module_of(reference):
+            with suppress(InputError):  # planning reports it, with its place
+                registry.find(reference)
+
+
 def _names_in(policy: Any) -> Iterator[str]:
     """Yield the texts of a policy that may name a plugin which it enables."""
     if isinstance(policy, str):
@@ -257,7 +287,7 @@ def _replaced(policy: Any, classes: Mapping[str, type]) -> Any:
         return [_replaced(item, classes) for item in policy]
     if not isinstance(policy, Mapping):
         return policy
-    replaced = {classes.get(key, key): _replaced(value, classes) for key, value in policy.items()}
+    replaced: dict[Any, Any] = {classes.get(key, key): _replaced(value, classes) for key, value in policy.items()}
     if isinstance(policy.get("args"), Mapping):
         replaced["args"] = {classes.get(key, key): value for key, value in policy["args"].items()}
     return replaced

@@ -110,6 +110,14 @@ def test_a_named_plugin_runs_as_it_is_in_memory_and_its_caller_is_warned(folder,
     assert f"{module.__name__}.log" in warning and "isolate=False" in warning and "record(" in warning
 
 
+def test_an_axis_changes_the_weight_of_a_named_plugin(folder):
+    reference, module = imported(PLUGIN.format("n = [0]", "cycle.record(n=n[0]); return np.zeros(len(nodes))"), folder)
+    module.n[0] = 7
+    axes = {"weight": {"target": "policy", "values": {"one": {}, "two": {"score": {reference: 2}}}}}
+    result = ksched.evaluate({"it": {"score": {reference: 1}}}, JOBS[:1], axes=axes, **QUIET)
+    assert result.table("plugin_values")["n"].tolist() == [7, 7]
+
+
 def test_a_stateless_named_plugin_gets_no_warning(folder, capsys):
     placements(
         {"it": submitted(PLUGIN.format("table = {'n': np.ones(3)}", "n = table['n'][0]"), "package", folder)},

@@ -17,6 +17,7 @@ from ksched_plugins.queues.waiting_line import WaitingLine
 from pydantic import Field
 
 from ksched.framework import PostFilterResult, Status, load_configuration
+from ksched.framework.configure.private_copy import without_isolation
 from ksched.objects import PodDisruptionBudget, PriorityClass
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
 from ksched_plugins.backfilling.backfill import Backfill
@@ -186,7 +187,8 @@ class SeesQueue:
 @pytest.mark.slow
 def test_waiting_jobs_are_in_the_queue_that_plugins_see(tmp_path):
     SeesQueue.seen.clear()
-    replay(tmp_path, {"filter": ["Fifo", ref(SeesQueue)]})
+    with without_isolation():
+        replay(tmp_path, {"filter": ["Fifo", ref(SeesQueue)]})
     assert SeesQueue.seen == [[], [("w2", 800), ("w3", 700)], [("w3", 3700)], []]
 
 
