@@ -137,6 +137,7 @@ class JobLevel:
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
         is_cut = plan.guesses.resolve()
+        self._starts.is_provisional = plan.guesses.is_provisional
         reserves = self._reserves(plan)
         if reserves:  # while the victims still have their nodes
             self.reports.report_preemptions(plan, jobs)
@@ -165,7 +166,7 @@ class JobLevel:
 
     def _reserves(self, plan: JobPlan) -> bool:
         """Return whether a plan's starts need their capacity kept, because they wait for pods or name their nodes."""
-        if self.planner.leaving or self.planner.starting:
+        if self.planner.leaving or self.planner.starting or plan.guesses.pinned:
             return True
         listed = self._store.listed
         for row, change in plan.changes.items():

@@ -32,10 +32,12 @@ class JobStarts:
 
     Attributes:
         admitted: The jobs last handed to the queue, with their starts and the uids of those pods.
+        is_provisional: Whether the last plan may have skipped a job because of where it expected the others.
     """
 
     def __init__(self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, frameworks: Sequence[Framework]) -> None:
         self.admitted: list[tuple[Job, Start, list[str]]] = []
+        self.is_provisional = False
         self._scheduler = scheduler
         self._kernel = kernel
         self._planner = level.planner
@@ -255,11 +257,16 @@ class JobStarts:
             nodes = sorted(filter(None, map(self._capacity.table.node_of, uids)))
             if len(nodes) < len(uids) and job.queued:
                 self._stall(job, start, uids)
-            elif len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
+            elif self._landed_elsewhere(start, uids, nodes):
                 self._trigger.require(CHECK)  # other jobs may fit now
-            elif any(start.devices) and list(map(self._capacity.table.devices_of, uids)) != start.devices:
-                self._trigger.require(CHECK)
+                if self.is_provisional:
+                    self._planner.reopen_rounds()
         self._limits.clear()
+
+    def _landed_elsewhere(self, start: Start, uids: list[str], nodes: list[str]) -> bool:
+        if len(self._capacity.examples) > 1 and nodes != sorted(start.nodes):
+            return True
+        return any(start.devices) and list(map(self._capacity.table.devices_of, uids)) != start.devices
 
     def _stall(self, job: Job, start: Start, uids: list[str]) -> None:
         job.has_stalled = True

@@ -4,6 +4,7 @@ A plan assumes the tightest nodes for each start, but the scores choose the real
 *relies* on the guess: it skips a job, preempts one, or shows the free capacity to a policy. What follows is then cut
 off, and planned again once the earlier jobs have landed. A plan that has already stopped jobs cannot be cut, since they
 could turn out to have been stopped in vain. Its earlier starts are *pinned* to their planned nodes instead.
+The same holds if a policy that keeps accounts has begun a round, which it would otherwise count twice.
 """
 
 from __future__ import annotations
@@ -21,7 +22,14 @@ class Guesses:
         open: The starts that had a choice of nodes, and on which nothing relies yet.
         relied_on: Those that were relied on after the last change.
         pinned: Those that must get their planned nodes.
+        is_provisional: Whether the plan has to be made again if one of its starts lands elsewhere.
+        begins_round: Whether a policy has begun a round.
+        counts_round: Whether that policy has also used its ``memory``.
     """
+
+    is_provisional = False
+    begins_round = False
+    counts_round = False
 
     def __init__(self, changes: dict[int, Change]) -> None:
         self.open: list[int] = []
@@ -44,21 +52,34 @@ class Guesses:
         self.pinned.update(self.relied_on)
         self.relied_on = []
 
+    @property
+    def would_cut(self) -> bool:
+        """Whether :meth:`resolve` would cut off some of the changes so far."""
+        sound = self._sound
+        return sound is not None and len(self._changes) > len(sound) and self._can_cut(sound)
+
+    def _can_cut(self, sound: dict[int, Change]) -> bool:
+        changes = self._changes
+        later = [change for row, change in changes.items() if row not in sound]
+        only_starts = all(changes.get(row) is change and not change.stops for row, change in sound.items())
+        # A policy may remember that it has suspended a job, and not do so again.
+        can_repeat = all(change.preemptor is not None or not change.stops for change in later)
+        return only_starts and can_repeat and not self.counts_round
+
     def resolve(self) -> bool:
         """Cut off the changes that rest on a guess if that is possible, and return whether any were."""
         sound = self._sound
         if sound is None:
             return False
         changes = self._changes
-        later = [change for row, change in changes.items() if row not in sound]
-        only_starts = all(changes.get(row) is change and not change.stops for row, change in sound.items())
-        # A policy may remember that it has suspended a job, and not do so again.
-        can_repeat = all(change.preemptor is not None or not change.stops for change in later)
-        if only_starts and can_repeat:
+        if self._can_cut(sound):
+            is_cut = len(changes) > len(sound)
+            self.is_provisional = True
             self.pinned.clear()
             changes.clear()
             changes.update(sound)
-            return bool(later)
-        if any(change.preemptor is not None for change in changes.values()):
-            self.pin()  # a job that was skipped must not preempt for the capacity that the victims have just left
+            return is_cut
+        # A job that was skipped must neither wait a round in vain, nor preempt for what the victims have just left.
+        if self.begins_round or any(change.preemptor is not None for change in changes.values()):
+            self.pin()
         return False

@@ -109,6 +109,16 @@ class JobPlan:
         self.guesses.rely()
         return self._room.free_with_devices()
 
+    @property
+    def preempts_by_priority(self) -> bool:
+        """Whether pod priorities differ, and the profile lets higher ones preempt."""
+        return self._planner.preempts_by_priority
+
+    @property
+    def is_tentative(self) -> bool:
+        """Whether the last decisions may be dropped, and asked for again once the earlier starts have their nodes."""
+        return self.guesses.would_cut
+
     def size_of(self, row: int) -> int:
         """Return one of the ``sizes``."""
         change = self.changes.get(row)
@@ -474,7 +484,8 @@ class JobPlan:
             raise ValueError(f"a round lasts at least a millisecond, not {length_s} s")
         length, key = round(length_s * 1e6) * 1000, (self.policy.name, length_s)
         number, previous = self._now // length, self._planner.rounds.get(key)
-        self._planner.rounds = self._planner.rounds | {key: number}  # the earlier ones may be restored
+        if number != previous:
+            self._planner.rounds = self._planner.rounds | {key: number}  # the earlier ones may be restored
         self.wake_at((number + 1) * length / SECOND)
         return number != previous
 

@@ -109,7 +109,12 @@ class Planner:
         self._earlier_rounds = self.rounds
         for policy in (self.policies if nodes.n else self._admitting) if self.store.listed else ():
             plan.policy = policy
+            rounds = self.rounds
+            memories = len(plan.memories)
             sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
+            if self.rounds is not rounds:
+                plan.guesses.begins_round = True
+                plan.guesses.counts_round |= len(plan.memories) > memories
             if sizes is not None:
                 _apply_sizes(plan, jobs, sizes)
             if policy in self._admitting:
@@ -124,7 +129,7 @@ class Planner:
         return plan, jobs
 
     def reopen_rounds(self) -> None:
-        """Let the rounds that began with the last plan begin again, because some of its starts were not made."""
+        """Let the rounds that began with the last plan begin again, because its starts did not go as planned."""
         self.rounds = self._earlier_rounds
 
     @property

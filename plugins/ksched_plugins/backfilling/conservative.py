@@ -64,7 +64,7 @@ class Conservative:
         compresses = self._restore(plan, jobs, bookings, waiting)
         is_new = np.isnan(starts[waiting])
         jumps_queue = (is_new[:-1] & ~is_new[1:]).any()
-        if jumps_queue and is_new[0] and plan.start(waiting[0], victims=plan.outranked(waiting[0])):
+        if jumps_queue and is_new[0] and self._start_ahead_of(plan, waiting[is_new.argmin()]):
             return
         if jumps_queue or bookings.is_overbooked:
             moving = waiting if jumps_queue else waiting[starts[waiting].argsort(kind="stable")]
@@ -95,6 +95,17 @@ class Conservative:
                 return
         if not bookings.has_overrun:  # otherwise reservations slip until that job ends
             plan.wake_at(starts[waiting].min() / US)
+
+    @staticmethod
+    def _start_ahead_of(plan: JobPlan, first_reserved: int) -> bool:
+        """Start the arrivals that rank before all reservations, and return whether any fit.
+
+        They share one plan, so that a victim of one is spared if the victims of the next free its place.
+        """
+        order = plan.order
+        plan.fill(order[: (order == first_reserved).argmax()], head_of_line=True)
+        plan.order = order
+        return bool(plan.changes)
 
     @staticmethod
     def _start_or_postpone(plan: JobPlan, bookings: Bookings, row: int) -> bool:

@@ -11,7 +11,7 @@ from ksched.framework import JobPlan, JobTable
 from ksched.framework.plugin_watch import observe_rank
 from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import FloatArray, IntArray
+from ksched.tables.arrays import BoolArray, FloatArray, IntArray
 from ksched_plugins.plugin_args import PluginArgs
 
 PREEMPT = "running jobs make room for a waiting one that comes before them"
@@ -77,19 +77,29 @@ class JobOrder:
         return None
 
     def _job_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
-        """Return all ranks. Without preemption, a job that does not wait keeps its last one."""
+        """Return all ranks. A job that neither waits nor can be preempted keeps its last one."""
         column = self._rank_column(plan, jobs) if is_shipped(self) else None
         if column is None:
             return self._ask_for_ranks(plan, jobs)
         if self._args.preempt:
             return column
-        np.copyto(ranks := plan.memory("rank"), column, where=plan.waiting)
+        ranks = plan.memory("rank")
+        np.copyto(ranks, column, where=self._contenders(plan, jobs))
         return ranks
+
+    def _contenders(self, plan: JobPlan, jobs: JobTable) -> BoolArray:
+        """Return the jobs whose ranks matter. A victim competes for other nodes in the plan that preempts it."""
+        if self._args.preempt:
+            return np.ones(len(jobs), dtype=np.bool_)
+        contenders = plan.waiting
+        if plan.preempts_by_priority and contenders.any():
+            contenders |= jobs.priority < jobs.priority[contenders].max()
+        return contenders
 
     def _ask_for_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
         """Call :meth:`rank` for the jobs whose run time has changed."""
         ranks, ranked_at = plan.memory("rank"), plan.memory("ranked at", np.nan)
-        stale = ((ranked_at != self._run_times(jobs)) | self.order_changes) & (plan.waiting | self._args.preempt)
+        stale = ((ranked_at != self._run_times(jobs)) | self.order_changes) & self._contenders(plan, jobs)
         for row in stale.nonzero()[0].tolist():
             rank: Any = self.rank(jobs.pod(row), self._run_times(jobs).item(row))
             if isinstance(rank, tuple | list | str):  # sortable, but does not fit in a column

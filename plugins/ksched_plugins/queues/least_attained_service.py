@@ -75,6 +75,9 @@ class LeastAttainedService(JobOrder):
         self._turns += len(entered)
         order = np.lexsort((turns, queues, -jobs.priority))
         plan.fill(order, preempt=self._args.preempt, head_of_line=self._args.head_of_line)
+        if plan.is_tentative:  # a job that was skipped may yet fit, so it keeps its turn
+            plan.repeat()
+            return
         waiting = order[plan.sizes[order] == 0]
         turns[waiting] = self._turns + np.arange(len(waiting))
         self._turns += len(waiting)
