@@ -45,7 +45,7 @@ def check(scenario: Scenario, folder: Path | None = None, budget: int = EVENT_BU
         budget *= 5  # a draw may repeat the backlog, whose retries are quadratic
     with tempfile.TemporaryDirectory() as scratch:
         try:
-            with _event_budget(budget), _less_overhead(scenario):
+            with event_budget(budget), _less_overhead(scenario):
                 return _check(scenario, folder or Path(scratch))
         except BudgetExceeded as error:
             return Outcome({"termination": str(error)})
@@ -131,7 +131,7 @@ def _less_overhead(scenario: Scenario) -> Iterator[None]:
 
 
 @contextmanager
-def _event_budget(budget: int) -> Iterator[None]:
+def event_budget(budget: int) -> Iterator[None]:
     """Charge events and scheduling cycles to the kernel that was used last."""
     kernel, spent = None, 0
 

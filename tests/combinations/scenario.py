@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -31,6 +32,8 @@ class Node:
     leaves: int | None = None
     labels: dict[str, str] = field(default_factory=dict)
     taints: list[dict] = field(default_factory=list)
+    memory_gib: int | None = None
+    """By default, two for each core."""
 
 
 @dataclass
@@ -58,6 +61,10 @@ class Job:
     placement: dict = field(default_factory=dict)
     """The node selector and tolerations of its pods."""
     forbidden_nodes: tuple[str, ...] = ()
+    memory_gib: int | None = None
+    """By default, one for each core."""
+    estimate: int | None = None
+    """The requested run time."""
 
     @property
     def size(self) -> int:
@@ -70,7 +77,8 @@ class Job:
     @property
     def requests(self) -> dict[str, int]:
         """Return the requests of one replica, keyed by result column."""
-        return {"cpu_milli": round(self.cpu * 1000), "memory_b": int(self.cpu * GIB), "gpu_milli": self.gpu_milli}
+        memory_b = int((self.memory_gib or self.cpu) * GIB)
+        return {"cpu_milli": round(self.cpu * 1000), "memory_b": memory_b, "gpu_milli": self.gpu_milli}
 
 
 @dataclass
@@ -203,7 +211,7 @@ def _node_row(node: Node) -> dict:
         "t_add": _us(node.joins),
         "t_remove": _us(node.leaves),
         "cpu_milli": node.cpu * 1000,
-        "memory_b": int(node.cpu * 2 * GIB),
+        "memory_b": int((node.memory_gib or node.cpu * 2) * GIB),
         "gpu_count": node.gpus,
         "gpu_model": "T4" if node.gpus else None,
         "zone": f"zone-{node.rack}",
@@ -226,6 +234,7 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
         "gang_min": job.gang_min,
         "n_pods": job.size,
         "deadline": _us(job.deadline),
+        "requested_runtime_us": _us(job.estimate),
         "deps": [ids[name] for name in job.after] or None,
         "think_us": _us(job.think or None),
         "one_per_node": job.one_per_node or None,
@@ -242,6 +251,7 @@ def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
         "run_us": _us(job.run_times[index]),
         "censor_left": False,
         "censor_right": False,
-        "gpu_count": 1 if job.gpu_milli else 0,
+        "gpu_count": math.ceil(job.gpu_milli / 1000),
+        "gpu_milli": min(job.gpu_milli, 1000),
         "quality": 0,
     }

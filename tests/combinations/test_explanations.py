@@ -13,7 +13,7 @@ from ksched.report.page.focus import focus_finding
 from ksched.report.page.sections.explanation import bounds_of, explanation
 
 from .features import FEATURES, draw_features, draw_scenario
-from .runner import EVENT_BUDGET, _event_budget, _less_overhead
+from .runner import EVENT_BUDGET, _less_overhead, event_budget
 
 STRESSED = (
     "srtf", "las priorities", "gangs gang_scheduling", "horizon", "run_time_model", "gangs partial_gangs scaling",
@@ -47,7 +47,7 @@ def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
     scenario, path = experiment(seed, tmp_path)
     warnings.simplefilter("ignore")
     only = [] if scenario.replicates else [f"seed={seed}", f"seed={seed + 1}"][: 1 + (seed % 7 == 0)]
-    with _event_budget(EVENT_BUDGET), _less_overhead(scenario):
+    with event_budget(EVENT_BUDGET), _less_overhead(scenario):
         try:
             options = {"jobs": 1, "progress": False, "only": only}
             sweep = ksched.run_experiment(path, tmp_path / "results", **options)

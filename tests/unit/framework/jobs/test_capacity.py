@@ -7,7 +7,7 @@ from random import Random
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.capacity import Capacity, Placement
+from ksched.framework.jobs.capacity import Capacity, Placement, tightest_nodes
 from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.search import NodeSearch
 from ksched.tables.factories import make_node
@@ -54,10 +54,10 @@ def test_kept_counts_follow_pods_and_nodes(seed, shares_gpus):
         room.reset(100)
         free, shapes = capacity.free(), rng.choices(range(len(capacity.examples)), k=5)
         for _ in range(3):  # the changes of a plan
-            vacated = room.vacated_mask()
-            expected = [capacity.room(shape, free, vacated).sum() for shape in shapes]
+            # These changes name no devices, so the table's devices still count, also on vacated nodes.
+            expected = [capacity.room(shape, free).sum() for shape in shapes]
             assert room.totals(np.array(shapes)).tolist() == expected
-            assert room.fit(shapes[:1] * 3, 1) == capacity.fit(shapes[:1] * 3, free, None, vacated)
+            assert room.fit(shapes[:1] * 3, 1) == capacity.fit(shapes[:1] * 3, free)
             assert room.free().tolist() == free.tolist()
             pods, sign = Placement(rng.choices(range(table.n), k=2), shapes[:2]), rng.choice([1, -1])
             room.add(pods, sign)
@@ -86,18 +86,48 @@ def test_shapes_that_no_longer_wait_are_not_kept():
         assert 0 < len(room._shapes) < 20
 
 
+def search_by_removing(search, limits, uids_by_victim):
+    """Return nodes and victims as the node table itself gives them once the victims' pods are removed."""
+    capacity = search.capacity
+
+    def fit_without(victims):
+        with capacity.table.fork():
+            for victim in victims:
+                for uid in uids_by_victim[victim]:
+                    capacity.table.remove_pod(uid)
+            return tightest_nodes(capacity.room(search.shapes[0], capacity.free()), limits, len(search.shapes))
+
+    if len(fit_without(range(len(uids_by_victim)))) < search.least:
+        return [], []
+    taken = []
+    while len(fit_without(taken)) < search.least:
+        taken.append(len(taken))
+    for victim in taken[::-1]:
+        if len(fit_without(set(taken) - {victim})) >= search.least:
+            taken.remove(victim)
+    return fit_without(taken), taken
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("shares_gpus", [False, True])
 def test_cumulative_sums_choose_the_victims_that_repeated_fitting_does(shares_gpus):
     reprieves = 0
     for seed in range(12):
         rng = Random(seed)
-        capacity, victims = cluster(rng), []
+        capacity = cluster(rng)
+        capacity.shares_gpus = shares_gpus
+        victims = []
+        uids_by_victim = []
         for number in range(20):
             pods = [
                 random_pod(f"p{number}-{index}", rng, shares_gpus=shares_gpus) for index in range(rng.randint(1, 2))
             ]
-            found = [(row, capacity.shape_of(each)) for each in pods if (row := place(capacity, each, rng)) is not None]
-            victims.append((number, Placement([row for row, _ in found], [shape for _, shape in found])))
+            pods = [member for member in pods if place(capacity, member, rng) is not None]
+            uids = [member.uid for member in pods]
+            nodes = list(map(capacity.table.node_of, uids))
+            devices = list(map(capacity.table.devices_of, uids))
+            victims.append((number, capacity.placement(nodes, list(map(capacity.shape_of, pods)), devices)))
+            uids_by_victim.append(uids)
         for _ in range(5):
             shapes = [capacity.shape_of(random_pod("new", rng, shares_gpus=shares_gpus))] * rng.randint(1, 4)
             (room := Room(capacity)).reset(20)
@@ -105,6 +135,8 @@ def test_cumulative_sums_choose_the_victims_that_repeated_fitting_does(shares_gp
             limits = rng.choice([None, np.array([rng.randint(-1, 2) for _ in range(capacity.table.n)])])
             search = NodeSearch(capacity, room, shapes, rng.randint(1, len(shapes)), None)
             rows, evicted = search.run([limits], victims)
-            assert (rows, evicted) == search._replace(chosen_fit=capacity.fit).run([limits], victims)
+            assert (rows, [row for row, _ in evicted]) == search_by_removing(search, limits, uids_by_victim)
+            if not shares_gpus:  # a topology policy sees only the total GPUs that victims free
+                assert (rows, evicted) == search._replace(chosen_fit=capacity.fit).run([limits], victims)
             reprieves += bool(evicted) and len(evicted) <= evicted[-1][0]
     assert reprieves > 10

@@ -70,14 +70,15 @@ def test_a_plan_ignores_the_resources_that_the_profile_ignores(args, starts):
     assert script.ask(start_last, pod("a", requests={"example.com/x": 1})) == starts
 
 
-def test_the_totals_admit_a_gang_that_fragmentation_rules_out():
+def test_fragmentation_rules_out_a_gang_that_the_totals_admit():
     """Three nodes of three CPUs hold three pods of two CPUs, not four."""
 
     def fits(plan, jobs):
-        return plan.may_fit(np.arange(4)).tolist(), plan.may_fit_on_nodes(np.arange(4)).tolist()
+        with pytest.warns(DeprecationWarning, match="since ksched 0.6.0; use JobPlan.may_fit_on_nodes"):
+            return plan.may_fit(np.arange(4)).tolist(), plan.may_fit_on_nodes(np.arange(4)).tolist()
 
     pods = [*gang("a", 2, 2, 2), *gang("b", 2, 2, 2, 2), *gang("c", 3, 3, 3, 3), pod("d", 4)]
-    assert Scripted(nodes(3, 3, 3)).ask(fits, *pods) == ([True, True, False, False], [True, False, False, False])
+    assert Scripted(nodes(3, 3, 3)).ask(fits, *pods) == ([True, False, False, False],) * 2
 
 
 @pytest.mark.parametrize(

@@ -54,10 +54,8 @@ def check_answers(plan, jobs, cpus):
     assert plan.sizes.tolist() == sizes == [plan.size_of(row) for row in rows]
     assert plan.missing(rows).tolist() == missing
     assert plan.waiting.tolist() == (sizes < jobs.pods).tolist()
-    by_totals = [cpu * count <= sum(free) and cpu <= max(free) for cpu, count in zip(cpus, missing, strict=True)]
     by_nodes = [sum(left // cpu for left in free) >= count for cpu, count in zip(cpus, missing, strict=True)]
-    assert plan.may_fit(rows).tolist() == by_totals
-    assert plan.may_fit_on_nodes(rows).tolist() == np.where(jobs.running, by_totals, by_nodes).tolist()
+    assert plan.may_fit_on_nodes(rows).tolist() == by_nodes
     assert plan.may_fit_on_nodes(rows[~jobs.running]).tolist() == np.array(by_nodes)[~jobs.running].tolist()
 
 
@@ -124,34 +122,45 @@ def new_plan(bench, suspended, held):
 def fill_plainly(plan, jobs, cpus, order, preempt, head_of_line, count):
     """Try every waiting job, where ``fill`` rules most of them out beforehand.
 
-    Return None if a job starts on what a preemption left over after another had failed: it may wait for the next plan.
+    These pods have no controller, so a victim can only stay in its place, if that is free at its turn or at the end.
     """
-    free_at_failures = []
-    waiting, running, started = plan.waiting, [row for row in order if preempt and plan.size_of(row)], []
-    for at, row in enumerate(order):
-        if not waiting[row] or len(started) == count or (row in running and not plan.size_of(row)):
-            continue
-        later = [other for other in order[:at:-1] if other in running]
-        victims, missing = later if preempt else plan.outranked(row), plan.missing(row)
-        if plan.start(row, victims=victims):
-            started.append(row)
-            if not len(victims) and any(sum(left // cpus[row] for left in free) < missing for free in free_at_failures):
-                return None
-        elif head_of_line and not plan.size_of(row):
-            return started, row, placements(plan)
-        else:
-            free_at_failures.append(free_cpus(placements(plan), cpus))
-    for row in () if head_of_line else running:
-        present, free = Counter(jobs.nodes(row).tolist()), free_cpus(placements(plan), cpus)
-        if present and not plan.size_of(row) and all(free[node] >= n * cpus[row] for node, n in present.items()):
-            plan.run(row, nodes=jobs.nodes(row))
-    return started, None, placements(plan)
+    started = []
+    preempted = []
+
+    def reprieve(row):
+        present = Counter(jobs.nodes(row).tolist())
+        free = free_cpus(placements(plan), cpus)
+        if plan.size_of(row) or not present or any(free[node] < pods * cpus[row] for node, pods in present.items()):
+            return False
+        plan.run(row, nodes=jobs.nodes(row))
+        return True
+
+    def take_turns():
+        for position, row in enumerate(order):
+            if not plan.waiting[row] or len(started) == count:
+                continue
+            if row in preempted:
+                reprieve(row)
+                continue
+            candidates = order[:position:-1] if preempt else plan.outranked(row)
+            victims = [other for other in candidates if plan.size_of(other)]
+            if plan.start(row, victims=victims):
+                preempted.extend(other for other in victims if not plan.size_of(other))
+                if row not in started:
+                    started.append(row)
+            elif head_of_line and not plan.size_of(row):
+                return row
+        return None
+
+    blocked = take_turns()
+    while sum(map(reprieve, reversed(preempted))):
+        blocked = take_turns()
+    return [row for row in started if plan.size_of(row)], blocked, placements(plan)
 
 
 @pytest.mark.parametrize("head_of_line", [False, True])
 @pytest.mark.parametrize(("preempt", "priorities"), [(False, 1), (True, 1), (False, 3)])
 def test_filling_starts_the_jobs_that_trying_each_would(preempt, priorities, head_of_line):
-    undecided = 0
     for seed in range(10 if head_of_line else 40):
         (bench, cpus), rng = random_cluster(seed % 8, priorities), Random(seed)
         order, count = rng.sample(range(12), rng.choice([9, 12])), rng.choice([None, None, None, 2])
@@ -160,7 +169,5 @@ def test_filling_starts_the_jobs_that_trying_each_would(preempt, priorities, hea
         expected = fill_plainly(plan, jobs, cpus, order, preempt, head_of_line, count)
         plan, jobs = new_plan(bench, suspended, held)
         started = plan.fill(order, preempt=preempt, head_of_line=head_of_line, count=count)
-        assert expected in ((started, plan.blocked, placements(plan)), None), seed
+        assert (started, plan.blocked, placements(plan)) == expected, seed
         assert plan.order.tolist() == order
-        undecided += expected is None
-    assert undecided < 4

@@ -126,22 +126,11 @@ def test_an_overcommitted_node_or_a_gang_of_unequal_pods_is_no_pool():
 
 
 @pytest.mark.parametrize(
-    ("free", "totals", "fits"),
-    [
-        ([[9], [3]], [9, 3], [True, True, False]),
-        ([[9], [-1]], [9, 0], [False] * 3),
-        ([[9, 9, 9], [2, -5, 2]], [27, 4], [True, False, True]),
-        ([[9, 9], [2, 2]], [18, 4], [True, False, True]),
-        ([[], []], [0, 0], [False] * 3),
-    ],
+    ("free", "totals"),
+    [([[9], [3]], [9, 3]), ([[9], [-1]], [9, 0]), ([[9, 9, 9], [2, -5, 2]], [27, 4]), ([[], []], [0, 0])],
 )
-def test_totals_leave_out_what_is_overcommitted(free, totals, fits):
-    capacity, free = capacity_of([]), np.array(free, dtype=np.int64)
-    shapes = np.array(shapes_of(capacity, "1m", "3m", "2m"))
-    assert (capacity.totals(free).tolist(), capacity.may_fit(shapes, np.array([3, 1, 2]), free).tolist()) == (
-        totals,
-        fits,
-    )
+def test_totals_leave_out_what_is_overcommitted(free, totals):
+    assert Capacity.totals(np.array(free, dtype=np.int64)).tolist() == totals
 
 
 @pytest.mark.parametrize(

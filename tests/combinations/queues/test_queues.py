@@ -1,0 +1,81 @@
+"""The queue policies keep their definitions on random scenarios, and each invariant catches a planted bug."""
+
+import numpy as np
+import pytest
+
+from tests.combinations.test_planted_bugs import Bug, do_nothing, exit_early, plant
+
+from .invariants import INVARIANTS
+from .runner import check
+from .scenarios import CHOICES, DISCIPLINES, draw_features, draw_scenario
+
+pytestmark = pytest.mark.slow
+
+SEEDS = [*range(9), 13, 106, 362]
+PLAN = "ksched.framework.JobPlan"
+BOOKINGS = "ksched_plugins.backfilling.bookings.Bookings"
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_policy_keeps_its_definition_on_both_paths(seed):
+    assert check(draw_scenario(seed)) == {}
+
+
+def test_the_seeds_cover_every_feature():
+    drawn = {feature for seed in SEEDS for feature in draw_features(seed)}
+    assert drawn == {*DISCIPLINES, *(feature for choice in CHOICES for feature in choice if feature)}
+
+
+@pytest.mark.release
+def test_many_seeds():
+    for seed in range(400):
+        assert check(draw_scenario(seed)) == {}, seed
+
+
+def block_the_queue(original, plan, order, **keys):
+    return original(plan, order, head_of_line=True)
+
+
+def ignore_the_reservation(original, bookings, row):
+    return bookings._start(row)
+
+
+def only_short_jobs(original, bookings, rows):
+    return np.array([not bookings.overlaps(row) for row in rows], dtype=bool)
+
+
+def suspend_each_once(original, plan, order, **keys):
+    suspensions = plan.memory("suspensions")
+    victims = (plan.sizes > 0) & (suspensions == 0)
+    suspensions += victims
+    original(plan, order, **keys)
+    plan.suspend(victims)
+
+
+def start_before_ranking(original, plan, order, **keys):
+    plan.repeat()
+    return original(plan, np.sort(order)) or original(plan, order, **keys)
+
+
+BUGS = [
+    Bug("feasible", "fifo", "ksched.runs.direct.rows.Rows.start", exit_early),
+    Bug("not_idle", "sjf", f"{PLAN}.fill", block_the_queue),
+    Bug("not_overtaken", "own gangs", "ksched.framework.jobs.guesses.Guesses.rely", do_nothing),
+    Bug("head_not_delayed", "easy shared_gpus", f"{BOOKINGS}.start_instead", ignore_the_reservation),
+    Bug("backfilled", "easy", f"{BOOKINGS}.leave_enough", only_short_jobs),
+    Bug("reservations_kept", "conservative", f"{BOOKINGS}.start_as_promised", ignore_the_reservation),
+    Bug("not_preempted_in_vain", "srt", f"{PLAN}.fill", suspend_each_once),
+    Bug("not_preempted_at_start", "srt", f"{PLAN}.fill", start_before_ranking),
+]
+
+
+@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.invariant)
+@pytest.mark.sample(4)
+def test_a_planted_bug_is_caught(monkeypatch, bug):
+    plant(monkeypatch, bug)
+    scenarios = (draw_scenario(seed, tuple(bug.features.split())) for seed in range(20))
+    assert any(bug.invariant in check(scenario, both_paths=False) for scenario in scenarios)
+
+
+def test_every_invariant_has_a_planted_bug():
+    assert {bug.invariant for bug in BUGS} == {invariant.__name__ for invariant in INVARIANTS}
