@@ -8,6 +8,7 @@ import pickle
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -51,6 +52,8 @@ class Judge:
         self._problem, self._inputs = problem, Inputs()
         self._warnings: dict[str, None] = {}
         """The warnings about the plugins of the policy that was last simulated."""
+        self._installed_metrics = cache(all_metrics)
+        """Finding them reads the metadata of every package, which a fork need not repeat."""
         self._workloads = Workloads(problem.folder, problem.data)
         keys = {name: value for name, value in self._keys_with("default", {}).items() if name != "metrics"}
         plan = self._plan(self._inputs.experiment(keys, CALLER))
@@ -61,7 +64,7 @@ class Judge:
         if plan.most_pods <= _MOST_PODS_TO_WARM:
             with suppress(InputError):
                 grid = self._simulate(plan, "default")
-                Values([all_metrics()["job_completion_mean"]]).add(grid)
+                Values([self._installed_metrics()["job_completion_mean"]]).add(grid)
 
     def _keys_with(self, name: str, policy: Any) -> dict[str, Any]:
         keys = self._problem.keys
@@ -69,9 +72,13 @@ class Judge:
 
     def _load_metrics(self) -> None:
         problem = self._problem
-        known = all_metrics(pickle.loads(problem.functions))
+        functions = pickle.loads(problem.functions)
         if problem.keys.get("metrics"):
-            known = checked_metrics(self._inputs.experiment(problem.keys, CALLER), pickle.loads(problem.functions))
+            known = checked_metrics(self._inputs.experiment(problem.keys, CALLER), functions)
+        elif functions:
+            known = all_metrics(functions)
+        else:
+            known = self._installed_metrics()
         self._names = [find_name(text, known, where=CALLER) for text in (problem.metric, *problem.metrics)]
         self._metric = known[self._names[0][0]]
         self._metrics = list({name: known[name] for name, _ in self._names}.values())
