@@ -7,7 +7,7 @@ from typing import Protocol
 
 import numpy as np
 
-from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job

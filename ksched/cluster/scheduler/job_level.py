@@ -23,7 +23,7 @@ from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel

@@ -14,7 +14,7 @@ from ksched.cluster.priorities import PLAN_JOBS
 from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
-from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import PATIENCE
 from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING
 from ksched.framework.jobs.store import Job, Start

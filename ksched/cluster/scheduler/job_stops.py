@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from ksched.cluster.scheduler.plan_trigger import PLAN
 from ksched.framework import Framework
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.jobs.plan import Change
+from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job
 from ksched.framework.protocols import has_method

@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ksched.framework.jobs.plan import Change
+    from ksched.framework.jobs.plan_state import Change
 
 
 class Guesses:

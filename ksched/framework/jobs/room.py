@@ -141,11 +141,10 @@ class Room:
                 devices.append(self._capacity.take_devices(shape, free[node], chosen))
         return OnDevices(placement.rows, placement.shapes, devices)
 
-    def vacate(self, nodes: Iterable[int], *, undo: bool = False) -> set[int]:
-        """Mark nodes that pods are leaving, or ``undo`` that, and return those that this has changed."""
-        changed = set(nodes) if undo else set(nodes) - self.vacated - {-1}
-        self.vacated ^= changed
-        return changed
+    def vacate(self, nodes: Iterable[int]) -> None:
+        """Mark nodes that pods are leaving."""
+        self.vacated.update(nodes)
+        self.vacated.discard(-1)
 
     # -- questions ------------------------------------------------------------------------------------------
 

@@ -192,8 +192,8 @@ def test_pods_on_removed_nodes_change_no_amounts(rows, sign):
     room.add(pods, sign)
     capacity.add(free, pods, sign)
     assert free[1].tolist() == room.free()[1].tolist() == [4000 + sign * 1000 * rows.count(row) for row in (0, 1)]
-    assert room.vacate(rows) == set(rows) - {-1}
-    assert room.vacate(rows) == set()
+    room.vacate(rows)
+    assert room.vacated == set(rows) - {-1}
 
 
 def test_pods_are_held_unless_a_resource_that_they_request_runs_out():

@@ -1,0 +1,176 @@
+"""Start the jobs of an order in turn: each one fits, preempts others, blocks the queue or is skipped."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from itertools import chain, islice
+
+import numpy as np
+
+from ksched.framework.jobs.columns import NEVER
+from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job, is_place_free
+from ksched.framework.jobs.plan_state import NO_ROWS, PlanState
+from ksched.tables.arrays import BoolArray, IntArray
+
+
+def fill_in_turns(plan: PlanState, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None) -> list[int]:
+    """Start jobs of which one that does not fit may block others or displace them, and return their rows."""
+    started: dict[int, None] = {}
+    plan.preempted = []
+    _take_turns(plan, rows, preempt, head_of_line, count, started)
+    # A later preemption may have freed the place of an earlier victim, whose return can free other nodes again.
+    while len(plan.preempted) > 1 and _reprieve_victims(plan):
+        plan.blocked = None
+        _take_turns(plan, rows, preempt, head_of_line, count, started)
+    return [row for row in started if plan.size_of(row)]
+
+
+def fill_free_capacity(plan: PlanState, rows: IntArray, count: int | None) -> list[int]:
+    """Start jobs without preemption, and return their rows. Capacity only decreases, so no job is tried twice."""
+    room = plan.planner.room
+    shapes = plan.jobs.columns.read("shape")
+    if plan.changes or plan.has_holds or plan.planner.store.stalled:
+        plan.guesses.rely()
+        needed = np.where(plan.waiting, plan.needed(slice(None)), NEVER)
+    else:
+        needed = plan.jobs.columns.read("threshold")
+    fits = room.totals(shapes, exact=False) >= needed
+    if not len(fits) or not fits.item(fits.argmax()):
+        return []
+    rows = rows[fits[rows]]
+    started: dict[int, None] = {}
+    while len(rows) and len(started) != count:
+        row = rows.item(0)
+        rows = rows[1:]
+        least = needed.item(row)
+        if least and room.total(shapes.item(row)) < least:
+            plan.guesses.rely()
+            rows = rows[room.totals(shapes[rows], exact=False) >= needed[rows]]
+        elif fit_job(plan, row) is None:
+            started[row] = None
+        elif len(rows):
+            rows = rows[plan.may_fit_on_nodes(rows)]
+    return list(started)
+
+
+def _take_turns(
+    plan: PlanState, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None, started: dict[int, None]
+) -> None:
+    """Give each waiting job one turn, and add those that start to ``started``."""
+    positions = _turns(plan, rows, 0, head_of_line)
+    if not len(positions):
+        return
+    running = plan.sizes[rows].nonzero()[0] if preempt else NO_ROWS
+    running_rows = rows[running]
+    running_at = running.tolist()
+    last_victim_at = running_at[-1] if running_at else -1
+    while len(positions) and len(started) != count:
+        position = positions.item(0)
+        positions = positions[1:]
+        row = rows.item(position)
+        is_victim = row in plan.preempted
+        if is_victim and (_reprieve(plan, row) or not _can_move(plan, row)):
+            continue
+        if preempt:
+            victims = _protected_last(plan, row, running_rows[bisect_right(running_at, position) :][::-1])
+        else:
+            victims = outranked(plan, row)
+        preemptions = len(plan.preempted)
+        problem = fit_job(plan, row, victims=victims)
+        if problem is None:
+            if not is_victim:
+                started[row] = None
+            if len(plan.preempted) > preemptions:  # the victims get their turns, and may leave room for others
+                positions = _turns(plan, rows, position + 1, head_of_line)
+        elif head_of_line and not plan.size_of(row):
+            plan.blocked = row
+            return
+        elif not head_of_line and len(positions):
+            if positions.item(0) > last_victim_at:
+                positions = positions[_fit_or_outrank(plan, rows[positions], by_priority=not preempt)]
+            if problem == NO_CAPACITY and len(positions):
+                positions = positions[_asks_less(plan, rows[positions], row)]
+
+
+def _turns(plan: PlanState, rows: IntArray, first: int, head_of_line: bool) -> IntArray:
+    """Return the positions in an order, from the ``first`` on, of the jobs that wait."""
+    waits = plan.waiting
+    if head_of_line and plan.planner.store.stalled:  # such a job cannot be started, but it blocks the others
+        waits |= plan.jobs.stalled & ~plan.jobs.running
+    return waits[rows[first:]].nonzero()[0] + first
+
+
+def _fit_or_outrank(plan: PlanState, rows: IntArray, by_priority: bool) -> BoolArray:
+    """Return which jobs fit, or may preempt ``by_priority``. The rest of a backlog then costs no Python."""
+    possible = plan.may_fit_on_nodes(rows)
+    if by_priority and plan.sizes.any():
+        possible |= plan.jobs.priority[rows] > plan.jobs.priority[plan.sizes > 0].min()
+    return possible
+
+
+def _asks_less(plan: PlanState, rows: IntArray, failed: int) -> BoolArray:
+    """Return which later jobs might find capacity where the ``failed`` one found none, with all its victims."""
+    jobs = plan.jobs
+    own = jobs.record(failed).row
+    if plan.has_domains or plan.assigned or plan.size_of(failed):  # equal pods may then have other nodes
+        return np.ones(len(rows), dtype=np.bool_)
+    differs: BoolArray = jobs.shape[rows] != own.shape
+    if own.min_size > 1:
+        differs |= plan.missing(rows) < own.min_size
+    if len(plan.planner.store.priorities) > 1:
+        differs |= (jobs.priority[rows] > own.priority) | (jobs.columns.read("preempts")[rows] > own.preempts)
+    return differs
+
+
+def _can_move(plan: PlanState, victim: int) -> bool:
+    """Return whether other nodes may be kept for a victim: its pods are certain to come back, at their number."""
+    job = plan.jobs.record(victim)
+    if job.curve:
+        return False
+    return plan.planner.resubmits(plan.policy) or job.template.pod.metadata.controller is not None
+
+
+def _reprieve_victims(plan: PlanState) -> bool:
+    """Let the victims stay whose places are free, the last preempted first. Return whether there were any."""
+    reprieved = [victim for victim in reversed(plan.preempted) if _reprieve(plan, victim)]
+    return bool(reprieved)
+
+
+def _reprieve(plan: PlanState, victim: int) -> bool:
+    """Take back a preemption if the job's place is free."""
+    change = plan.changes.get(victim)
+    job = plan.jobs.record(victim)
+    if change is None or not change.stops or job.row.size < job.min_size:
+        return False
+    present = plan.planner.store.placement(job)
+    if not is_place_free(plan, victim, present):
+        return False
+    plan.planner.room.add(change.placement)
+    plan.planner.room.add(present, -1)
+    plan.sizes[victim] = job.row.size
+    del plan.changes[victim]
+    return True
+
+
+def outranked(plan: PlanState, row: int) -> IntArray:
+    """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
+    jobs = plan.jobs
+    if not plan.planner.preempts_by_priority or not jobs.record(row).row.preempts:
+        return NO_ROWS
+    rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
+    return _protected_last(plan, row, rows[jobs.priority[rows].argsort(kind="stable")])
+
+
+def _protected_last(plan: PlanState, row: int, victims: IntArray) -> IntArray:
+    """Reorder the victims of lower priority as DefaultPreemption does: last those that violate a budget."""
+    jobs = plan.jobs
+    budgets = plan.planner.budgets
+    if budgets is None:
+        return victims
+    lower = np.flatnonzero(jobs.priority[victims] < jobs.priority[row])
+    members = [[job.pods[uid] for uid in job.nodes] for job in map(jobs.record, victims[lower])]
+    violations = iter(budgets.violations(chain.from_iterable(members)))
+    protected = [sum(islice(violations, len(pods))) > 0 for pods in members]
+    reordered = victims.copy()
+    reordered[lower] = victims[lower[np.argsort(protected, kind="stable")]]
+    return reordered

@@ -1,0 +1,236 @@
+"""The changes of a plan so far, and the questions that a policy can ask about them."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from ksched.errors import PluginError
+from ksched.framework.jobs.capacity import DeviceChoices, Devices, Placement
+from ksched.framework.jobs.guesses import Guesses
+from ksched.framework.jobs.node_request import Fit, NodeChooser
+from ksched.framework.jobs.table import JobTable
+from ksched.framework.mistakes import line_of
+from ksched.tables import PodView
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
+from ksched.units import SECOND
+
+if TYPE_CHECKING:
+    from ksched.framework.jobs.planner import Planner
+
+NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
+
+
+class Change(NamedTuple):
+    """A job's planned placement. With ``stops``, its present pods are stopped first."""
+
+    placement: Placement
+    stops: bool
+    policy: Any
+    """The plugin that decided it."""
+    limits: Int64Array | None = None
+    reason: str = ""
+    preemptor: int | None = None
+    """The row of the job that it is stopped for."""
+    devices: DeviceChoices | None = None
+
+
+class PlanState:
+    """The present state with the ``changes`` of a plan, by row. An answer that rests on ``guesses`` tells them so."""
+
+    wake_ns: int | None = None
+    repeats = False
+    blocked_priority: int | None = None
+    """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
+    only_starts = 0
+    """The number of policies that promise to change nothing until a waiting job may fit."""
+    given_order: IntArray | None = None
+    blocked: int | None = None
+    """The row at which :meth:`fill` stopped because of head-of-line blocking."""
+    policy: Any = None
+    has_holds = False
+
+    def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
+        self.now_s = now / SECOND
+        self.planner = planner
+        self.jobs = jobs
+        self.capacity = planner.capacity
+        self.has_domains = planner.has_domains
+        self.changes: dict[int, Change] = {}
+        self.guesses = Guesses(self.changes)
+        self.preempted: list[int] = []
+        """The victims since the last ``fill`` began, in order."""
+        self.assigned: dict[int, Sequence[int]] = {}
+        """The nodes given to ``assign_nodes``, by row."""
+        self.memories: dict[Hashable, FloatArray] = {}
+        self._room = planner.room
+        self._now = now
+
+    @cached_property
+    def sizes(self) -> Int64Array:
+        """The planned size of each job. Change it only through the methods."""
+        sizes = self.jobs.gather("size")
+        for row, change in self.changes.items():
+            sizes[row] = len(change.placement.rows)
+        return sizes
+
+    @cached_property
+    def size_limits(self) -> Int64Array:
+        """The most pods that each job may be given."""
+        limits = self.jobs.gather("limit")
+        if self.planner.store.stalled and self.planner.allocates:
+            np.copyto(limits, self.jobs.size, where=self.jobs.stalled)
+        return limits
+
+    @cached_property
+    def reasons(self) -> Int64Array:
+        """The number of the reason with which each job is held, or 0."""
+        return np.zeros(len(self.jobs), dtype=np.int64)
+
+    @property
+    def free(self) -> Int64Array:
+        """The free amounts that the plan leaves, int64[resources, nodes]."""
+        self.guesses.rely()
+        return self._room.free()
+
+    def free_with_devices(self) -> Int64Array:
+        """Return ``free``, followed by a row for each GPU device if pods share GPUs."""
+        self.guesses.rely()
+        return self._room.free_with_devices()
+
+    @property
+    def preempts_by_priority(self) -> bool:
+        """Whether pod priorities differ, and the profile lets higher ones preempt."""
+        return self.planner.preempts_by_priority
+
+    @property
+    def is_tentative(self) -> bool:
+        """Whether the last decisions may be dropped, and asked for again once the earlier starts have their nodes."""
+        return self.guesses.would_cut
+
+    def size_of(self, row: int) -> int:
+        """Return one of the ``sizes``."""
+        change = self.changes.get(row)
+        return self.jobs.record(row).row.size if change is None else len(change.placement.rows)
+
+    @property
+    def order(self) -> IntArray:
+        """The order last given to :meth:`fill`; before that, by priority and submission."""
+        if self.given_order is None:
+            if len(self.planner.store.priorities) == 1:
+                self.given_order = np.arange(len(self.jobs))
+            else:
+                self.given_order = (-self.jobs.priority).argsort(kind="stable")
+        return self.given_order
+
+    @order.setter
+    def order(self, rows: IntArray) -> None:
+        self.given_order = rows
+
+    @property
+    def waiting(self) -> BoolArray:
+        """The jobs with pods that may be started: they are complete and not held."""
+        if not (self.changes or self.has_holds or self.planner.store.stalled):
+            return self.jobs.columns.read("waits", writable=True)
+        return self.sizes < np.minimum(self.size_limits, self.jobs.pods)
+
+    def placement(self, row: int) -> Placement:
+        """Return a job's planned placement."""
+        if row in self.changes and row in self.guesses.open:
+            self.guesses.rely()
+        return self.assumed_placement(row)
+
+    def assumed_placement(self, row: int) -> Placement:
+        """Return :meth:`placement` for bookkeeping, on which no decision relies."""
+        change = self.changes.get(row)
+        return self.planner.store.placement(self.jobs.record(row)) if change is None else change.placement
+
+    def nodes(self, row: int) -> IntArray:
+        """Return the node row of each planned pod of a job. The profile's scores may place new pods elsewhere."""
+        return np.array([node for node in self.placement(row).rows if node >= 0], dtype=np.intp)
+
+    def domains(self, row: int) -> Sequence[BoolArray | None]:
+        """Return the sets of nodes within one of which a pod group has to run; None stands for all nodes."""
+        return self.planner.domains(self.jobs.record(row))
+
+    def chosen_fit(self, row: int) -> Fit | None:
+        """Return the function that fits a job's missing pods, if a topology policy chooses their nodes."""
+        return self.planner.chosen_fit(self.jobs.record(row), int(self.missing(row)), self.placement(row).rows)
+
+    def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
+        """Return the result of the topology policy's method of this name; None without such a policy."""
+        return self.planner.node_chooser(pods, size)
+
+    def room(self, row: int, *, empty: bool = False) -> Int64Array:
+        """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
+        if empty:
+            return self.capacity.room(self.jobs.shape[row], self.capacity.free(empty=True), True)
+        self.guesses.rely()
+        return self._room.counts(self.jobs.shape.item(row))
+
+    def missing(self, rows: Any) -> Any:
+        """Return how many pods each job needs in order to start or grow."""
+        return np.maximum(self.jobs.min_size[rows] - self.sizes[rows], 1)
+
+    def needed(self, rows: IntArray | slice) -> IntArray:
+        """Return :meth:`missing`, or 0 for jobs of which counts by node do not tell whether they fit."""
+        needed = self.jobs.columns.read("needed")[rows]
+        return np.minimum(needed, self.missing(rows)) if self.changes else needed
+
+    def may_fit_on_nodes(self, rows: IntArray) -> BoolArray:
+        """Return which jobs have the free capacity to start or grow. A filter or a topology may still refuse."""
+        rows = np.asarray(rows)
+        needed = self.needed(rows)
+        if np.count_nonzero(needed) == len(needed):
+            fits = self._room.totals(self.jobs.shape[rows]) >= needed
+        else:
+            fits = self._fit_uncounted(rows)
+        if self.guesses.open and np.count_nonzero(fits) < len(fits):
+            self.guesses.rely()
+        return fits
+
+    def _fit_uncounted(self, rows: IntArray) -> BoolArray:
+        """Answer :meth:`may_fit_on_nodes` for jobs of which some already run, or have unequal pods."""
+        shapes = self.jobs.shape[rows]
+        missing = self.missing(rows)
+        if not self.capacity.means:
+            return np.asarray(self._room.totals(shapes) >= missing)
+        is_unequal = np.isin(shapes, list(self.capacity.means))
+        # Only a job whose total request is free is worth fitting pod by pod.
+        demands = self.capacity.requests[shapes] * missing[:, None]
+        fits = (demands <= self.capacity.totals(self._room.free())).all(1) | (missing < self.jobs.pods[rows])
+        fits[~is_unequal] = self._room.totals(shapes[~is_unequal]) >= missing[~is_unequal]
+        fit_pods = cache(lambda *pods: self._room.fits(list(pods)))
+        for at in (fits & is_unequal).nonzero()[0].tolist():
+            size = self.size_of(rows.item(at))
+            fits[at] = fit_pods(*self.jobs.record(rows.item(at)).shapes_at(size + missing.item(at))[size:])
+        return np.asarray(fits)
+
+    def apply(self, row: int, change: Change, kept_devices: Sequence[Devices] = ()) -> None:
+        """Replace what is planned for a job. Its first pods go on running on the ``kept_devices``."""
+        if self.guesses.relied_on:
+            self.guesses.pin()
+        if self.size_of(row):
+            before = self.assumed_placement(row)
+            self._room.add(before)
+            if change.stops:
+                self._room.vacate(before.rows)
+        if self.capacity.shares_gpus:
+            placement = self._room.on_devices(change.placement, kept_devices, change.devices or {})
+            change = change._replace(placement=placement)
+        self._room.add(change.placement, -1)
+        if "sizes" in self.__dict__:  # otherwise they are computed on first use
+            self.sizes[row] = len(change.placement.rows)
+        self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
+        self.changes[row] = change
+
+    def impossible(self, row: int, problem: str, hint: str | None = None) -> PluginError:
+        """Build the error for a decision that cannot be carried out."""
+        return PluginError(
+            f"plugin {self.policy.name}: job {self.jobs.pod(row).job} cannot run as planned at {self.now_s:g} s: "
+            f"{problem}{line_of(type(self.policy), 'plan_jobs')}",
+            hint=hint,
+        )
