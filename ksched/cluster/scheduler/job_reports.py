@@ -76,7 +76,9 @@ class JobReports:
             rows.sort()
         self._had_holds = plan.has_holds
         for row in rows:
-            job, size, code = jobs.record(row), plan.size_of(row), plan.reasons.item(row) if plan.has_holds else 0
+            job = jobs.record(row)
+            size = plan.size_of(row)
+            code = plan.reasons.item(row) if plan.has_holds else 0
             if size < job.row.pods and job.row.reported != code:
                 self._report_wait(job, code, size)
 
@@ -104,7 +106,8 @@ class JobReports:
             if change.preemptor is not None and (job := jobs.record(row)).nodes:
                 own = victims.setdefault((change.preemptor, change.policy.name), {})
                 own |= {job.pods[uid].key: (job.pods[uid], node) for uid, node in job.nodes.items()}
-        scheduler, reason = self._scheduler, "waiting for preempted pods to terminate"
+        scheduler = self._scheduler
+        reason = "waiting for preempted pods to terminate"
         for (row, plugin), own in victims.items():
             for pod in jobs.record(row).held_back()[:1]:
                 planned = [scheduler.cache.table.node_names[node] for node in plan.nodes(row)]
@@ -118,10 +121,12 @@ class JobReports:
 
     def not_admitted(self) -> list[tuple[str, QueuedPod]]:
         """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan."""
-        store, version = self._planner.store, (self.version, self._scheduler.progress.version)
+        store = self._planner.store
+        version = (self.version, self._scheduler.progress.version)
         if self._listed[0] != version:
             ids = [] if self._order is None else np.array(self._order[0])[self._order[1]].tolist()
-            ranks, pods = {number: rank for rank, number in enumerate(ids)}, []
+            ranks = {number: rank for rank, number in enumerate(ids)}
+            pods = []
             jobs = store.by_key.values()
             for job in sorted(jobs, key=lambda job: (ranks.get(job.id, len(ranks)), -job.row.priority, job.id)):
                 for pod in job.held_back():
@@ -132,11 +137,13 @@ class JobReports:
         return self._listed[1]
 
     def _default_reason(self, job: Job) -> tuple[str, str]:
-        capacity, plugin = self._planner.capacity, self._planner.policies[-1].name
+        capacity = self._planner.capacity
+        plugin = self._planner.policies[-1].name
         shapes = job.shapes[: job.min_size]
         if len(shapes) < job.min_size:
             return plugin, f"{len(shapes)} of the {job.min_size} pods that start together exist"
-        key, version = tuple(shapes), (capacity.table.structure, capacity.table.logs[NODE].position)
+        key = tuple(shapes)
+        version = (capacity.table.structure, capacity.table.logs[NODE].position)
         if self._feasible.get(key) != version:
             if len(capacity.fit(shapes, empty := capacity.free(empty=True), vacated=True)) < len(shapes):
                 return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
@@ -144,7 +151,8 @@ class JobReports:
         return plugin, "waiting for free capacity or for its turn"
 
     def _mark(self, pod: PodView, status: Status, *, is_held: bool) -> None:
-        scheduler, message = self._scheduler, f"{status.plugin}: {status.reasons[0]}"
+        scheduler = self._scheduler
+        message = f"{status.plugin}: {status.reasons[0]}"
         scheduler.cluster.report_unschedulable(pod, "SchedulingGated" if is_held else "Unschedulable", message, None)
         if self.as_attempts and pod.uid not in self.attempts:
             self._publish(self._failed_attempt(pod, status), message)

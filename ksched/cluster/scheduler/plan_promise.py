@@ -31,13 +31,16 @@ class PlanPromise:
 
     def may_start(self) -> bool:
         """Return whether a plan could start a job now."""
-        planner, read = self._planner, self._planner.store.columns.read
+        planner = self._planner
+        read = self._planner.store.columns.read
         if not self.only_starts or planner.store.stalled or planner.preempts_by_priority or planner.capacity.means:
             return True
         planner.reset_room()
         if self._blocked is not None:
             row = self._blocked.row
             return planner.room.total(row.shape) >= row.threshold
-        shapes, needed, room = read("shape"), read("threshold"), planner.room
+        shapes = read("shape")
+        needed = read("threshold")
+        room = planner.room
         rows = (room.totals(shapes, exact=False) >= needed).nonzero()[0].tolist()
         return any(room.total(shapes.item(row)) >= needed.item(row) for row in rows)

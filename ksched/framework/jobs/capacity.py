@@ -38,7 +38,8 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
     """
     if 0 in request.tolist():
         rows = request.nonzero()[0]
-        free, request = free.take(rows, 0), request.take(rows)
+        free = free.take(rows, 0)
+        request = request.take(rows)
     counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
     return counts
 
@@ -134,32 +135,40 @@ class Capacity:
         labels = self.required_labels.get(pod.uid, ()) if with_labels else ()
         is_apart = "OnePodPerNode" in self._filters and ONE_PER_NODE_LABEL in pod.labels
         by_spec = self._apart_by_spec if is_apart else self._by_spec
-        shape = None if labels else by_spec.get(pod.info)
+        if labels:
+            return self._read_shape(pod, labels, is_apart)
+        shape = by_spec.get(pod.info)
         if shape is None:
-            spec, nodes = pod.spec, NodeView(self.table)
-            requests = {PODS: 1} | {
-                name: amount
-                for name, amount in pod.requests.items()
-                if amount and self._ignored.isdisjoint((name, name.partition("/")[0])) and not nodes.served(name)
-            }
-            if pod.gpu is not None:
-                self.shares_gpus |= pod.gpu.milli < WHOLE
-                if pod.requests.keys().isdisjoint(GPU_RESOURCES):
-                    requests[CLAIMED_GPUS] = pod.gpu.total_milli
-            own = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
-            shape = self._number((*requests.items(), own, labels, is_apart), requests, (own, labels), pod)
-            if not labels:
-                by_spec[pod.info] = shape
+            shape = self._read_shape(pod, labels, is_apart)
+            by_spec[pod.info] = shape
         return shape
+
+    def _read_shape(self, pod: PodView, labels: Labels, is_apart: bool) -> int:
+        nodes = NodeView(self.table)
+        requests = {PODS: 1}
+        for name, amount in pod.requests.items():
+            group = name.partition("/")[0]
+            if amount and self._ignored.isdisjoint((name, group)) and not nodes.served(name):
+                requests[name] = amount
+        if pod.gpu is not None:
+            self.shares_gpus |= pod.gpu.milli < WHOLE
+            if pod.requests.keys().isdisjoint(GPU_RESOURCES):
+                requests[CLAIMED_GPUS] = pod.gpu.total_milli
+        spec = pod.spec
+        selection = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
+        key = (*requests.items(), selection, labels, is_apart)
+        return self._number(key, requests, (selection, labels), pod)
 
     def shapes_of(self, pods: list[PodView]) -> list[int]:
         """Return :meth:`shape_of` for the pods of a job, which mostly differ in nothing that it reads."""
-        first, shape = pods[0], self.shape_of(pods[0])
+        first = pods[0]
+        shape = self.shape_of(pods[0])
         if len(pods) == 1:
             return [shape]
         if self.required_labels:
             return list(map(self.shape_of, pods))
-        info, labels = first.info, first.labels if "OnePodPerNode" in self._filters else None
+        info = first.info
+        labels = first.labels if "OnePodPerNode" in self._filters else None
         return [
             shape if pod.info is info and (labels is None or pod.labels is labels) else self.shape_of(pod)
             for pod in pods
@@ -197,7 +206,12 @@ class Capacity:
         nodes = NodeView(self.table, rows)
         if CLAIMED_GPUS not in self.resources:
             return np.array(nodes.allocatable_of(self.resources)) if empty else nodes.free_of(self.resources)
-        amount, gpus = (nodes.allocatable, nodes.devices.capacity) if empty else (nodes.free, nodes.devices.milli_free)
+        if empty:
+            amount = nodes.allocatable
+            gpus = nodes.devices.capacity
+        else:
+            amount = nodes.free
+            gpus = nodes.devices.milli_free
         return np.array([gpus if name == CLAIMED_GPUS else amount(name) for name in self.resources])
 
     @staticmethod
@@ -228,25 +242,29 @@ class Capacity:
     def add(self, free: Int64Array, placement: Placement, sign: int = 1) -> None:
         """Add the requests of placed pods to ``free``, or subtract them."""
         if len(placement.rows) == 1 and placement.rows[0] >= 0:
-            node = free[:, placement.rows[0]]
-            (np.add if sign > 0 else np.subtract)(node, self.requests[placement.shapes[0]], node)
+            free[:, placement.rows[0]] += sign * self.requests[placement.shapes[0]]
         elif placement.rows and self.table.n:
             rows = np.array(placement.rows)
             np.add.at(free.T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
 
     def eligible(self, shape: int) -> BoolArray:
         """Return the nodes whose labels and taints admit a shape, bool[nodes]."""
-        table, key = self.table, self._constraints[shape]
-        log, known = table.logs[NODE], self._eligible.get(key)
+        table = self.table
+        key = self._constraints[shape]
+        log = table.logs[NODE]
+        known = self._eligible.get(key)
         if known is not None and known[0] == table.structure:
-            if known[1] == log.position:
-                return known[2]
-            mask, rows = known[2], log.touched(known[1])
+            _, position, mask = known
+            if position == log.position:
+                return mask
+            touched = log.touched(position)
         else:
-            mask, rows = np.zeros(table.n, dtype=np.bool_), None
-        for row in range(table.n) if rows is None else rows:
-            node = table.nodes[row]
-            mask[row] = self._exclusion(node, self.examples[shape].spec, key[1]) is None
+            mask = np.zeros(table.n, dtype=np.bool_)
+            touched = None
+        rows = range(table.n) if touched is None else touched
+        _, labels = key
+        for row in rows:
+            mask[row] = self._exclusion(table.nodes[row], self.examples[shape].spec, labels) is None
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
@@ -266,8 +284,12 @@ class Capacity:
 
     def exclusions(self, shape: int, labels: Labels = ()) -> str:
         """Explain which nodes a shape may not use if it also needs ``labels``; "" if it may use all."""
-        spec, labels, table = self.examples[shape].spec, labels or self._constraints[shape][1], self.table
-        key, version = (self._constraints[shape][0], labels), (table.structure, table.logs[NODE].position)
+        table = self.table
+        spec = self.examples[shape].spec
+        selection, own_labels = self._constraints[shape]
+        labels = labels or own_labels
+        key = (selection, labels)
+        version = (table.structure, table.logs[NODE].position)
         if key not in self._exclusions or self._exclusions[key][0] != version:
             counts = Counter(filter(None, (self._exclusion(node, spec, labels) for node in table.nodes)))
             ordered = sorted(counts, key=lambda text: (text.startswith("lacked"), -counts[text], text))
@@ -303,42 +325,55 @@ class Capacity:
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False
     ) -> list[int]:
         """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
-        if not shapes or shapes.count(shapes[0]) == len(shapes):
-            return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes)) if shapes else []
-        left, unused = free.copy(), None if limits is None else limits.copy()
+        if not shapes:
+            return []
+        if shapes.count(shapes[0]) == len(shapes):
+            return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes))
+        left = free.copy()
+        unused = None if limits is None else limits.copy()
         if self.apart.issuperset(shapes):
             unused = np.minimum(np.ones(self.table.n, dtype=np.int64), 1 if limits is None else limits)
         largest = np.maximum(free.max(axis=1, initial=0), 1)
-        found = {}
+        rows_by_shape = {}
+        # The largest pods choose first, since the small ones fit in what those leave.
         for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
-            rows = found[shape] = tightest_nodes(self.room(shape, left, vacated), unused, count)
+            rows = tightest_nodes(self.room(shape, left, vacated), unused, count)
+            rows_by_shape[shape] = rows
             self.add(left, Placement(rows, [shape] * len(rows)), -1)
             if unused is not None:
                 np.subtract.at(unused, rows, 1)
         rows = []
         for shape in shapes:
-            if not found[shape]:
+            if not rows_by_shape[shape]:
                 break
-            rows.append(found[shape].pop())
+            rows.append(rows_by_shape[shape].pop())
         return rows
 
     def shortage(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, labels: Labels = ()
     ) -> str:
         """Explain why some pods do not fit. ``labels`` are those of the nodes that the ``limits`` allow."""
+        if not self.table.n:
+            return "there is no node"
         placed = len(self.fit(shapes, free, limits, True))
         shape = shapes[min(placed, len(shapes) - 1)]
-        usable = self.eligible(shape) if limits is None else self.eligible(shape) & (limits > 0)
+        usable = self.eligible(shape)
+        if limits is not None:
+            usable = usable & (limits > 0)
         excluded = self.exclusions(shape, labels)
         if not usable.any():
-            return f"no node is usable{excluded and ': '}{excluded}" if self.table.n else "there is no node"
+            return f"no node is usable{excluded and ': '}{excluded}"
         short = [
             name
             for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)
             if request and (amounts.clip(0) // request).sum() < shapes.count(shape)
         ]
-        text = f"{placed} of {len(shapes)} pods fit" + (f" (Insufficient {', '.join(short)})" if short else "")
-        return f"{text}; {excluded}" if excluded else text
+        text = f"{placed} of {len(shapes)} pods fit"
+        if short:
+            text += f" (Insufficient {', '.join(short)})"
+        if excluded:
+            text += f"; {excluded}"
+        return text
 
 
 def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
@@ -346,8 +381,10 @@ def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> l
     if limits is not None:
         room = np.minimum(room, limits)
     order: IntArray = (room > 0).nonzero()[0]
-    if count == 1 or not len(order):
-        return [order.item(room[order].argmin())] if len(order) else []
+    if not len(order):
+        return []
+    if count == 1:
+        return [order.item(room[order].argmin())]
     order = order[room[order].argsort(kind="stable")[:count]]
     rows: list[int] = order.repeat(np.minimum(room[order], count))[:count].tolist()
     return rows

@@ -39,7 +39,10 @@ class Row:
     __slots__ = (*_CHANGING, *TEXT_COLUMNS, "id", "priority", "submit_s", "_template", "is_listed", "remembered")
 
     def __init__(self, number: int, template: PodView, submit_s: float) -> None:
-        self.id, self.priority, self.submit_s, self._template = number, template.info.priority, submit_s, template
+        self.id = number
+        self.priority = template.info.priority
+        self.submit_s = submit_s
+        self._template = template
         self.shape = self.size = self.min_size = self.pods = self.max_size = self.limit = self.since = 0
         self.admitted = self.needed = self.threshold = self.user = self.tenant = self.queue = self.owner = (
             self.model

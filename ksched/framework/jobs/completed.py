@@ -40,7 +40,9 @@ class CompletedJobs:
     """
 
     def __init__(self, rows: AnyArray, texts: Mapping[str, Mapping[str, int]], capacity: Capacity) -> None:
-        self._rows, self._texts, self._capacity = rows, texts, capacity
+        self._rows = rows
+        self._texts = texts
+        self._capacity = capacity
 
     def __len__(self) -> int:
         return len(self._rows)

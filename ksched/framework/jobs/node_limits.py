@@ -52,7 +52,8 @@ class NodeLimits(NamedTuple):
 
     def exhausted(self) -> BoolArray:
         """Return the nodes that may receive no more of them, bool[nodes]."""
-        left, index = dict(self.counts), self.table.index
+        left = dict(self.counts)
+        index = self.table.index
         for node in map(self.table.node_of, self.uids):
             if node in left:
                 left[node] -= 1

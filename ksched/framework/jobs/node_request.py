@@ -39,10 +39,16 @@ class NodeRequest:
     ) -> None:
         ((shape, self.alike),) = Counter(shapes).most_common(1)
         room = capacity.room(shape, free, vacated)
-        self.nodes, self.size, self.least = NodeView(capacity.table), len(shapes), least
+        self.nodes = NodeView(capacity.table)
+        self.size = len(shapes)
+        self.least = least
         self.placed = [row for row in placed if row >= 0]
         self.room: Int64Array = room if limits is None else np.minimum(room, limits.clip(0))
-        self._capacity, self._shapes, self._free, self._limits, self._vacated = capacity, shapes, free, limits, vacated
+        self._capacity = capacity
+        self._shapes = shapes
+        self._free = free
+        self._limits = limits
+        self._vacated = vacated
 
     def fit(self, most: Int64Array) -> list[int]:
         """Return the node rows of as many of the pods as fit with at ``most`` so many on each node, int64[nodes]."""

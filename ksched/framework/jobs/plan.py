@@ -113,7 +113,8 @@ class JobPlan(PlanState):
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
-        rows, self.has_holds = self._rows(rows), True
+        rows = self._rows(rows)
+        self.has_holds = True
         allowed = np.where(np.asarray(sizes) < self.jobs.min_size[rows], 0, sizes)
         self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
         self.reasons[rows[allowed == 0]] = self.planner.reasons.id((self.policy.name, reason)) + 1
@@ -154,8 +155,10 @@ class JobPlan(PlanState):
         """Ask for a call at each multiple of ``length_s``, and return whether this is the first call of its round."""
         if not length_s >= 1e-3:
             raise ValueError(f"a round lasts at least a millisecond, not {length_s} s")
-        length, key = round(length_s * 1e6) * 1000, (self.policy.name, length_s)
-        number, previous = self._now // length, self.planner.rounds.get(key)
+        length = round(length_s * 1e6) * 1000
+        key = (self.policy.name, length_s)
+        number = self._now // length
+        previous = self.planner.rounds.get(key)
         if number != previous:
             self.planner.rounds = self.planner.rounds | {key: number}  # the earlier ones may be restored
         self.wake_at((number + 1) * length / SECOND)

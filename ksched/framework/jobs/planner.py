@@ -10,6 +10,7 @@ import numpy as np
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.jobs.capacity import Capacity, count_on_devices
+from ksched.framework.jobs.fitting import NO_CAPACITY
 from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.room import Room
@@ -61,7 +62,8 @@ class Planner:
         self.room = Room(self.capacity)
         logs_completions = any(getattr(policy, "reads_completed_jobs", False) for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
-        self.store.can_shrink = self.allocates and not any(getattr(each, "has_quotas", False) for each in policies)
+        has_quotas = any(getattr(policy, "has_quotas", False) for policy in policies)
+        self.store.can_shrink = self.allocates and not has_quotas
         self.starting = self.store.states.starting
         self.leaving: dict[str, Leaving] = {}
         self.reasons: Interner[tuple[str, str]] = Interner()
@@ -89,8 +91,9 @@ class Planner:
     def budgets(self) -> DisruptionBudgets | None:
         """The PodDisruptionBudgets, if there have been any."""
         objects = self._framework.objects
-        has_budgets = PodDisruptionBudget in objects.kinds_seen
-        return DisruptionBudgets(objects.list(PodDisruptionBudget)) if has_budgets else None
+        if PodDisruptionBudget not in objects.kinds_seen:
+            return None
+        return DisruptionBudgets(objects.list(PodDisruptionBudget))
 
     @property
     def plugin_values(self) -> PluginValues:
@@ -104,10 +107,16 @@ class Planner:
             self.leaving = {uid: pod for uid, pod in self.leaving.items() if pod.expires > now}
         self.store.sync(now)
         self.reset_room()
-        jobs, nodes = JobTable(self.store, now), NodeView(self.capacity.table)
+        jobs = JobTable(self.store, now)
+        nodes = NodeView(self.capacity.table)
         plan = JobPlan(self, jobs, now)
         self._earlier_rounds = self.rounds
-        for policy in (self.policies if nodes.n else self._admitting) if self.store.listed else ():
+        policies = self.policies
+        if not self.store.listed:
+            policies = []
+        elif not nodes.n:
+            policies = self._admitting
+        for policy in policies:
             plan.policy = policy
             rounds = self.rounds
             memories = len(plan.memories)
@@ -163,7 +172,8 @@ class Planner:
 
     def reset_room(self) -> None:
         """Bring ``room`` to the capacity that is left once earlier plans are carried out."""
-        capacity, room = self.capacity, self.room
+        capacity = self.capacity
+        room = self.room
         room.reset(len(self.store.listed))
         if self.leaving:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
@@ -176,14 +186,16 @@ class Planner:
 
     def domains(self, job: Job) -> Sequence[BoolArray | None]:
         """Return the sets of nodes within one of which a job has to run; None stands for all nodes."""
-        name = None if self._placements is None else GroupName.of(job.template)
-        if self._placements is None or name is None:
+        if self._placements is None:
+            return (None,)
+        name = GroupName.of(job.template)
+        if name is None:
             return (None,)
         cycle = self._framework.new_cycle(job.template, now=self._now)
-        found = self._placements.generate(cycle, PodGroupInfo(name, (job.template,), job.nodes, True))
-        if isinstance(found, Status):
+        domains = self._placements.generate(cycle, PodGroupInfo(name, (job.template,), job.nodes, True))
+        if isinstance(domains, Status):
             return (None,)
-        return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in found.values()]
+        return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in domains.values()]
 
     def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
         """Ask the topology policy, if there is one, how it chooses the nodes of such pods."""
@@ -211,30 +223,39 @@ class Planner:
         stalled before, they confirm any node that pods are to leave.
 
         Returns:
-            Node rows and the victims' rows; otherwise a filter's reason, or "" for lack of capacity.
+            Node rows and the victims' rows; otherwise a filter's reason, or ``NO_CAPACITY``.
         """
-        problem, domains, (_, room, shapes, least, chosen_fit) = "", self.domains(job), search
+        _, room, shapes, least, chosen_fit = search
+        problem = NO_CAPACITY
+        domains = self.domains(job)
         while True:
             most = len(shapes) if limits is None else limits
-            rows, evicted = search.run([limits if nodes is None else nodes * most for nodes in domains], victims())
+            options = [limits if domain is None else domain * most for domain in domains]
+            rows, evicted = search.run(options, victims())
             if len(rows) < least:
                 return problem
-            rejected, may_be_blocked = {}, job.has_stalled and not room.vacated.isdisjoint(rows)
-            if rows and (evicted or limits is not None or chosen_fit or may_be_blocked):
-                stopped, listed = list(stopped), self.store.listed
-                own = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
-                rejected = self.rejections(job, shapes[0], own, [*stopped, *(listed[row] for row, _ in evicted)])
-            if not rejected:
-                return rows, [row for row, _ in evicted]
-            problem = next(iter(rejected.values()))
-            limits = np.full(len(room.states), len(shapes)) if limits is None else limits.copy()
-            limits[list(rejected)] = 0
+            victim_rows = [row for row, _ in evicted]
+            may_be_blocked = job.has_stalled and not room.vacated.isdisjoint(rows)
+            needs_filters = evicted or limits is not None or chosen_fit or may_be_blocked
+            if not (rows and needs_filters):
+                return rows, victim_rows
+            stopped = list(stopped)  # the next attempt reads them again
+            gone = stopped + [self.store.listed[row] for row in victim_rows]
+            first_rows = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
+            rejections = self.rejections(job, shapes[0], first_rows, gone)
+            if not rejections:
+                return rows, victim_rows
+            problem = next(iter(rejections.values()))
+            limits = np.full(len(room.states), most)
+            limits[list(rejections)] = 0
 
     def rejections(self, job: Job, shape: int, rows: list[int], stopped: list[Job]) -> dict[int, str]:
         """Run the filters on some nodes as they will be without the ``stopped`` jobs."""
-        framework, table = self._framework, self.capacity.table
-        is_typical = self.capacity.shape_of(job.template) == shape
-        pod = job.template if is_typical else next(iter(job.held_back()), job.template)
+        framework = self._framework
+        table = self.capacity.table
+        pod = job.template
+        if self.capacity.shape_of(pod) != shape:
+            pod = next(iter(job.held_back()), pod)
         names = {table.node_names[row] for row in rows}
         gone = [uid for other in stopped for uid, node in other.nodes.items() if node in names or other is job]
         with table.fork(), self.plugin_values.paused():
@@ -242,22 +263,22 @@ class Planner:
                 if table.node_of(uid) is not None:
                     table.remove_pod(uid)
             evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._now))
-            if (status := evaluation.pre_filter().status) is not None:
+            status = evaluation.pre_filter().status
+            if status is not None:
                 return dict.fromkeys(range(table.n), f"{status.plugin} rejects it: {'; '.join(status.reasons)}")
             first = evaluation.filter(None).first
             verdicts = {row: framework.verdicts[first.item(row)] for row in rows if first[row] != PASSES}
-            found = {
+            rejections = {
                 row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"
                 for row, verdict in verdicts.items()
             }
             if self.capacity.shares_gpus and pod.gpu is not None:
                 # For unequal pods or a topology the search goes by totals, but single devices must hold the pods.
-                is_short = np.bincount(np.array(rows, np.intp), minlength=table.n) > count_on_devices(
-                    pod, NodeView(table)
-                )
+                pods_per_node = np.bincount(np.array(rows, np.intp), minlength=table.n)
+                is_short = pods_per_node > count_on_devices(pod, NodeView(table))
                 for row in is_short.nonzero()[0].tolist():
-                    found.setdefault(row, f"node {table.node_names[row]} has too few free GPUs")
-        return found
+                    rejections.setdefault(row, f"node {table.node_names[row]} has too few free GPUs")
+        return rejections
 
 
 def _apply_sizes(plan: JobPlan, jobs: JobTable, sizes: Any) -> None:

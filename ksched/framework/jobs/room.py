@@ -54,8 +54,10 @@ class Room:
     """
 
     def __init__(self, capacity: Capacity) -> None:
-        self._capacity, self._table = capacity, capacity.table
-        self._usage, self._nodes = capacity.table.logs[USAGE], capacity.table.logs[NODE]
+        self._capacity = capacity
+        self._table = capacity.table
+        self._usage = capacity.table.logs[USAGE]
+        self._nodes = capacity.table.logs[NODE]
         self._basis: object = None
         self._position = 0
         self._totals: Int64Array = np.zeros(0, dtype=np.int64)
@@ -67,31 +69,42 @@ class Room:
 
     def reset(self, jobs: int) -> None:
         """Return to the node table's state. Forget all shapes if most cannot belong to one of so many ``jobs``."""
-        capacity, usage, rows = self._capacity, self._usage, self._planned
+        capacity = self._capacity
+        usage = self._usage
+        rows = self._planned
         touched = () if usage.position == self._position else usage.touched(self._position)
-        basis, self._position = (self._nodes.position, capacity.resources, capacity.shares_gpus), usage.position
+        basis = (self._nodes.position, capacity.resources, capacity.shares_gpus)
+        self._position = usage.position
         self.vacated.clear()
         if touched is None or basis != self._basis or len(self._columns) > 2 * jobs + _SPARE_SHAPES:
             self._basis = basis
             self._start()
         elif rows or len(touched):
             rows.update(touched.tolist() if isinstance(touched, np.ndarray) else touched)
-            known, keys, states, labels = self._by_resources, self._table.states.by_row, self.states, self._labels
-            if missing := [row for row in rows if keys[row] not in known]:
-                self._read(missing)
-            for row in rows.difference(missing) if missing else rows:
-                states[row] = known[keys[row]] + labels[row]
+            table_states = self._table.states.by_row
+            unknown = []
+            for row in rows:
+                state = self._by_resources.get(table_states[row])
+                if state is None:
+                    unknown.append(row)
+                else:
+                    self.states[row] = state + self._class_fields[row]
+            if unknown:
+                self._read(unknown)
             self._changed |= rows
         rows.clear()
 
     def _amounts_of(self, rows: list[int] | None) -> Int64Array:
         free = self._capacity.free(rows=rows).T
-        return np.hstack([free, NodeView(self._table, rows).devices.free]) if self._capacity.shares_gpus else free
+        if self._capacity.shares_gpus:
+            return np.hstack([free, NodeView(self._table, rows).devices.free])
+        return free
 
     def _read(self, rows: list[int]) -> None:
         reads_devices = self._capacity.shares_gpus or CLAIMED_GPUS in self._capacity.resources
         for row, amounts in zip(rows, self._amounts_of(rows).tolist(), strict=True):
-            self.states[row] = (state := _packed(amounts) + self._zeros) + self._labels[row]
+            state = _packed(amounts) + self._zeros
+            self.states[row] = state + self._class_fields[row]
             if not reads_devices:
                 self._by_resources[self._table.states.by_row[row]] = state
 
@@ -102,7 +115,10 @@ class Room:
 
     def add(self, placement: Placement, sign: int = 1) -> None:
         """Free the capacity of placed pods, or take it."""
-        states, steps, changed, planned = self.states, self.steps, self._changed, self._planned
+        states = self.states
+        steps = self.steps
+        changed = self._changed
+        planned = self._planned
         for node, shape in zip(*placement):  # noqa: B905  # the keyword doubles the cost of this loop
             if node >= 0:
                 states[node] += sign * steps[shape]
@@ -175,13 +191,14 @@ class Room:
         return all(self._times(step, self.states[node]) for node, step in taken.items())
 
     def counts(self, shape: int) -> Int64Array:
-        """Return :meth:`Capacity.room`."""
+        """Count the pods of a shape that fit on each node and its devices, int64[nodes]."""
         self.total(shape)
         return self._counts[:, self._columns[shape]].take(self._ids)
 
     def counter(self, shape: int) -> Callable[[int], int]:
         """Return a function from a state to the pods of a counted shape that fit."""
-        if (counts := self._counters.get(shape)) is None or len(counts) > len(self._counts):
+        counts = self._counters.get(shape)
+        if counts is None or len(counts) > len(self._counts):
             counts = self._counters[shape] = _Computed(partial(self._count_one, shape))
         return counts.__getitem__
 
@@ -218,20 +235,25 @@ class Room:
         """Return :meth:`Capacity.fit`, or possibly no nodes if fewer than ``least`` pods fit."""
         if not shapes or shapes.count(shapes[0]) != len(shapes):
             return self._capacity.fit(shapes, self.free(), limits, self.vacated_mask())
-        return tightest_nodes(self.counts(shapes[0]), limits, len(shapes)) if self.total(shapes[0]) >= least else []
+        if self.total(shapes[0]) < least:
+            return []
+        return tightest_nodes(self.counts(shapes[0]), limits, len(shapes))
 
     # -- counting -------------------------------------------------------------------------------------------
 
     def _start(self) -> None:
         """Read all nodes, and forget all shapes."""
-        amounts, resources = self._amounts_of(None), len(self._capacity.resources)
-        nodes, fields = len(amounts), amounts.shape[1] + 1
-        self._zeros, states = _packed([_ZERO] * fields), 2 * nodes + _SPARE_STATES
-        self.states = [_packed(each) + self._zeros for each in amounts.tolist()]
+        amounts = self._amounts_of(None)
+        resources = len(self._capacity.resources)
+        nodes = len(amounts)
+        fields = amounts.shape[1] + 1
+        self._zeros = _packed([_ZERO] * fields)
+        states = 2 * nodes + _SPARE_STATES
+        self.states = [_packed(free) + self._zeros for free in amounts.tolist()]
         self._classes: Int64Array = np.zeros(nodes, dtype=np.int64)
         self._examples = self._classes[:1].copy()
         """A node of each class."""
-        self._labels = [0] * nodes
+        self._class_fields = [0] * nodes
         """What each node's class adds to its state."""
         self._columns: dict[int, int] = {}
         self._counters: dict[int, _Computed] = {}
@@ -252,18 +274,18 @@ class Room:
         self._examples = np.concatenate([self._examples, nodes[first]])
         self._most = np.concatenate([self._most, self._most[split]])
         for node in nodes.tolist():
-            before, self._labels[node] = (
-                self._labels[node],
-                self._classes.item(node) << _BITS * (len(self._amounts) - 1),
-            )
-            self.states[node] += self._labels[node] - before
+            before = self._class_fields[node]
+            self._class_fields[node] = self._classes.item(node) << _BITS * (len(self._amounts) - 1)
+            self.states[node] += self._class_fields[node] - before
             self._changed.add(node)
 
     def _renumber(self) -> None:
         """Forget the states that no node is in."""
         numbers: dict[int, int] = {}
         ids = [numbers.setdefault(state, len(numbers)) for state in self.states]
-        self._numbers, self._ids, self._changed = numbers, np.array(ids, dtype=np.intp), set[int]()
+        self._numbers = numbers
+        self._ids = np.array(ids, dtype=np.intp)
+        self._changed = set[int]()
         self._by_resources: dict[int, int] = {}
         """States of class 0, by the node table's states."""
         self._learn(list(numbers))
@@ -272,19 +294,28 @@ class Room:
 
     def _update(self) -> None:
         """Move the nodes that have changed to the counts of their new states."""
-        numbers, states, ids, new, moves = self._numbers, self.states, self._ids.data, [], dict[int, int]()
+        numbers = self._numbers
+        ids = self._ids.data
+        new_states = []
+        moves: dict[int, int] = {}  # by a state's number, the nodes that it gains
         if len(numbers) + len(self._changed) > len(self._counts):
             self._renumber()
             return
         for node in self._changed:
-            if (number := numbers.get(states[node])) is None:
-                number = numbers[states[node]] = len(numbers)
-                new.append(states[node])
-            if (before := ids[node]) != number:
-                moves[before], moves[number], ids[node] = moves.get(before, 0) - 1, moves.get(number, 0) + 1, number
+            state = self.states[node]
+            number = numbers.get(state)
+            if number is None:
+                number = len(numbers)
+                numbers[state] = number
+                new_states.append(state)
+            before = ids[node]
+            if before != number:
+                moves[before] = moves.get(before, 0) - 1
+                moves[number] = moves.get(number, 0) + 1
+                ids[node] = number
         self._changed.clear()
-        if new:
-            self._learn(new)
+        if new_states:
+            self._learn(new_states)
         for number, nodes in moves.items():
             if nodes == 1:
                 self._sums += self._counts[number]
@@ -297,23 +328,29 @@ class Room:
 
     def _learn(self, states: list[int]) -> None:
         """Count all shapes for the states that were numbered last."""
-        rows, fields = slice(len(self._numbers) - len(states), len(self._numbers)), len(self._amounts)
+        rows = slice(len(self._numbers) - len(states), len(self._numbers))
+        fields = len(self._amounts)
         unpacked = b"".join([(state ^ self._zeros).to_bytes(8 * fields, "little") for state in states])
         self._amounts.T[rows] = np.ndarray((len(states), fields), "<i8", unpacked)
         self._count(rows, slice(len(self._shapes)))
 
     def _add_shape(self, shape: int) -> None:
-        capacity, column, most = self._capacity, len(self._shapes), self._capacity.most(shape)
-        if len(differing := (most[self._examples][self._classes] != most).nonzero()[0]):
+        capacity = self._capacity
+        column = len(self._shapes)
+        most = self._capacity.most(shape)
+        differing = (most[self._examples][self._classes] != most).nonzero()[0]
+        if len(differing):
             self._split_classes(differing)
         self._update()
         if column == self._counts.shape[1]:
-            self._counts, self._most, self._requests, self._sums = (
-                grown(each, 2 * column) for each in (self._counts, self._most, self._requests, self._sums)
-            )
+            self._counts = grown(self._counts, 2 * column)
+            self._most = grown(self._most, 2 * column)
+            self._requests = grown(self._requests, 2 * column)
+            self._sums = grown(self._sums, 2 * column)
         request = capacity.requests[shape]
         self._requests[:, :, 0, column] = np.maximum(request, 1), (request == 0) * MANY
-        self._columns[shape], self._most[:, column] = column, most[self._examples]
+        self._columns[shape] = column
+        self._most[:, column] = most[self._examples]
         self._shapes = np.append(self._shapes, shape)
         self._count(slice(len(self._numbers)), slice(column, column + 1))
         if len(self._totals) < len(capacity.requests):
@@ -321,8 +358,10 @@ class Room:
         self._totals[shape] = self._sums[column] = self._counts[self._ids, column].sum()
 
     def _count(self, states: slice, columns: slice) -> None:
-        amounts, requests = np.maximum(self._amounts[:, states, None], 0), self._requests[..., columns]
-        counts, resources = self._counts[states, columns], requests.shape[1]
+        amounts = np.maximum(self._amounts[:, states, None], 0)
+        requests = self._requests[..., columns]
+        counts = self._counts[states, columns]
+        resources = requests.shape[1]
         by_resource = amounts[:resources] // requests[0]
         by_resource += requests[1]
         np.minimum(np.minimum.reduce(by_resource), self._most[:, columns].take(amounts[-1, :, 0], 0), out=counts)
@@ -344,5 +383,6 @@ class Room:
         while step:
             if amount := step & _FIELD:
                 most = min(most, ((state & _FIELD) - _ZERO) // amount)
-            step, state = step >> _BITS, state >> _BITS
+            step = step >> _BITS
+            state = state >> _BITS
         return max(most, 0)

@@ -31,10 +31,14 @@ class NodeSearch(NamedTuple):
         if chosen_fit or len(options) != 1 or len(set(shapes)) != 1:  # counts do not tell whether the pods fit
             return self._by_fitting(options, victims)
         limits = options[0]
-        total = room.total(shapes[0]) if limits is None else int(room.counts(shapes[0]).clip(0, limits.clip(0)).sum())
+        if limits is None:
+            total = room.total(shapes[0])
+        else:
+            total = int(room.counts(shapes[0]).clip(0, limits.clip(0)).sum())
         if total >= least:
             return room.fit(shapes, least, limits), []
-        if not (evicted := _choose(victims, least, self._running_count(total, limits))):
+        evicted = _choose_victims(victims, least, self._running_count(total, limits))
+        if not evicted:
             return [], []
         for _, pods in evicted:
             room.add(pods)
@@ -47,17 +51,23 @@ class NodeSearch(NamedTuple):
         self, options: list[Int64Array | None], victims: Iterable[Victim]
     ) -> tuple[list[int], list[Victim]]:
         capacity, room, shapes, least, chosen_fit = self
-        free, left, vacated, fit_pods = room.free(), room.free(), room.vacated_mask(), chosen_fit or capacity.fit
+        free = room.free()
+        left = room.free()
+        vacated = room.vacated_mask()
+        fit_pods = chosen_fit or capacity.fit
 
         def fit(pods: Placement, sign: int = 1) -> list[int]:
             capacity.add(left, pods, sign)
-            changed = vacated | (left[0] > free[0])
+            changed = vacated | (left[0] > free[0])  # the first resource counts pods
             return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
 
-        if len(rows := fit(NOWHERE)) >= least:
+        rows = fit(NOWHERE)
+        if len(rows) >= least:
             return rows, []
-        evicted = _choose(victims, least, lambda pods, sign: len(fit(pods, sign)))
-        return (fit(NOWHERE) if evicted else []), evicted
+        evicted = _choose_victims(victims, least, lambda pods, sign: len(fit(pods, sign)))
+        if not evicted:
+            return [], []
+        return fit(NOWHERE), evicted
 
     def _running_count(self, total: int, limits: Int64Array | None) -> _Release:
         """Keep the ``total`` that fit as a cumulative sum, so that a victim costs only as much as it has pods."""
@@ -83,16 +93,18 @@ class NodeSearch(NamedTuple):
         return release
 
 
-def _choose(victims: Iterable[Victim], least: int, release: _Release) -> list[Victim]:
+def _choose_victims(victims: Iterable[Victim], least: int, release: _Release) -> list[Victim]:
     """Take victims in order until the pods fit, then reprieve those that are not needed."""
     taken: list[Victim] = []
-    for last in victims:
-        if release(last[1], 1) >= least:
-            needed = [last]
-            for victim in reversed(taken):
-                if release(victim[1], -1) < least:
-                    release(victim[1], 1)
-                    needed.append(victim)
-            return needed[::-1]
-        taken.append(last)
-    return []
+    for row, pods in victims:
+        taken.append((row, pods))
+        if release(pods, 1) >= least:
+            break
+    else:
+        return []
+    needed = [taken.pop()]
+    for row, pods in reversed(taken):
+        if release(pods, -1) < least:
+            release(pods, 1)
+            needed.append((row, pods))
+    return needed[::-1]

@@ -79,7 +79,10 @@ class Job:
     """The node labels last required of its pods. They also apply to new pods, such as those of a migration."""
 
     def __init__(self, key: Hashable, row: Row, template: PodView) -> None:
-        self.key, self.id, self.row, self.template = key, row.id, row, template
+        self.key = key
+        self.id = row.id
+        self.row = row
+        self.template = template
         self.pods: dict[str, PodView] = {}
         self.workers: set[str] = set()
         """The pods that were added to grow an elastic job."""
@@ -155,16 +158,19 @@ class JobStore:
             key: Hashable = job_key(pod)
             job = self.by_key.get(key)
             if job is not None and pod.gang is None and len(job.pods) > len(job.workers):  # replicas without an index
-                key, job = pod.uid, None
+                key = pod.uid
+                job = None
             job = job or self._create(key, pod, now)
         elif not pod.is_current and WORKER_OF in pod.annotations:
             job.workers.add(pod.uid)
             self.has_workers = True
         for pod in pods:
-            job.pods[pod.uid], self.by_pod[pod.uid] = pod, job
+            job.pods[pod.uid] = pod
+            self.by_pod[pod.uid] = job
             if job.required_labels:
                 self.capacity.required_labels[pod.uid] = job.required_labels
-        job.row.reported, self.dirty[job] = -1, None
+        job.row.reported = -1
+        self.dirty[job] = None
         return job
 
     def mark_succeeded(self, uid: str) -> None:
@@ -177,11 +183,7 @@ class JobStore:
         job = self.by_pod[uids[0]]
         for uid in uids:
             if self.completions is not None:
-                if uid not in job.workers:
-                    index, is_done = {job.pods[uid].index}, succeeded or uid in self._succeeded
-                    job.unfinished = job.unfinished - index if is_done else job.unfinished | index
-                    job.most_pods = max(job.most_pods, len(job.pods) - len(job.workers))
-                self._succeeded.discard(uid)
+                self._note_outcome(job, uid, succeeded)
             del self.by_pod[uid], job.pods[uid]
             job.nodes.pop(uid, None)
             if job.queued or self.capacity.required_labels:
@@ -192,6 +194,16 @@ class JobStore:
             else:
                 job.was_interrupted = interrupted
         self.dirty[job] = None
+
+    def _note_outcome(self, job: Job, uid: str, succeeded: bool) -> None:
+        """Note for the log of completed jobs whether a pod that leaves has done its work."""
+        if uid not in job.workers:
+            if succeeded or uid in self._succeeded:
+                job.unfinished -= {job.pods[uid].index}
+            else:
+                job.unfinished |= {job.pods[uid].index}
+            job.most_pods = max(job.most_pods, len(job.pods) - len(job.workers))
+        self._succeeded.discard(uid)
 
     def require_labels(self, job: Job, by_pod: Mapping[str, Labels], now: int) -> None:
         """Set the node labels that some pods of a job need, by uid, and update its shapes at once."""
@@ -219,15 +231,19 @@ class JobStore:
     def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
         if pod.info.spec.node_name:
             pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
-        row, annotations = Row(self.next_id, pod, now / SECOND), pod.annotations
+        row = Row(self.next_id, pod, now / SECOND)
+        annotations = pod.annotations
         job = self.by_key[key] = Job(key, row, pod)
         self.next_id += 1
         self.priorities.add(row.priority)
         if self.can_grow and SCALING in annotations:
             job.curve = ScalingCurve.of(annotations)
-            job.submitted = int(annotations.get(SUBMITTED_SIZE, 0)) if job.curve and self.can_shrink else 0
+            if job.curve and self.can_shrink:
+                job.submitted = int(annotations.get(SUBMITTED_SIZE, 0))
         if pod.labels or MODEL in annotations or not self._blank_is_zero:
-            user, tenant, queue = pod.user, pod.tenant, pod.queue
+            user = pod.user
+            tenant = pod.tenant
+            queue = pod.queue
             texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, pod.model), strict=True)
             codes = [known.setdefault(text or "", len(known)) for known, text in texts]
             row.user, row.tenant, row.queue, row.owner, row.model = codes
@@ -241,15 +257,20 @@ class JobStore:
         job.is_charged = True
         row = job.row
         done = row.done_s + row.done_s_rate * (now - row.since) / SECOND
-        unsaved = max(done - job.saved_s + 1e-9, 0) % saves_every_s if saves_every_s else 0  # despite rounding
+        unsaved = 0.0
+        if saves_every_s:
+            unsaved = max(done - job.saved_s + 1e-9, 0) % saves_every_s  # despite rounding
         job.saved_s = max(job.saved_s, done - unsaved)
-        row.done_s += job.saved_s - (overhead_s if job.saved_s else self.start_overhead_s) - done
+        if not job.saved_s:  # it starts over
+            overhead_s = self.start_overhead_s
+        row.done_s += job.saved_s - overhead_s - done
 
     def sync(self, now: int) -> None:
         """Write the ``dirty`` jobs to the columns."""
         if not self.dirty:
             return
-        dirty, self.dirty = self.dirty, {}
+        dirty = self.dirty
+        self.dirty = {}
         for job in dirty:
             self.states.pods_changed(job)
             if job.state is not GONE:
@@ -273,35 +294,72 @@ class JobStore:
         del self.by_key[job.key]
 
     def _write(self, job: Job, now: int) -> None:
-        capacity, pod, row, nodes, start, job.placed = self.capacity, job.template, job.row, job.nodes, job.start, None
+        """Bring a job's row up to date with its pods."""
+        job.placed = None
         for uid in job.queued:
-            if (node := capacity.table.node_of(uid)) is not None:
-                nodes[uid] = node
+            node = self.capacity.table.node_of(uid)
+            if node is None:
+                job.nodes.pop(uid, None)
             else:
-                nodes.pop(uid, None)
-        if start is None and len(job.pods) > len(job.workers):
-            own = [pod for uid, pod in job.pods.items() if uid not in job.workers] if job.workers else job.pods.values()
-            job.shapes = capacity.shapes_of(list(own))
-            if nodes and job.shapes.count(job.shapes[0]) < len(job.shapes):
-                job.shapes = capacity.shapes_of([job.pods[uid] for uid in nodes | job.pods if uid not in job.workers])
-            job.own, job.min_size = len(job.shapes), quorum(self._objects, pod)
-            if job.submitted and job.own >= job.min_size:
-                job.shapes, job.min_size = job.shapes_at(max(job.submitted, job.own)), pod.gang_min
-        shapes = job.shapes = job.shapes or [capacity.shape_of(pod)]
-        placed, pods, exists, curve = len(nodes), len(shapes), bool(job.pods or start), job.curve
-        row.size = size = placed + len(start.nodes) if start else placed
-        row.pods, row.min_size, row.elastic = pods, job.min_size, curve is not None
-        row.max_size = max(int(pods * curve.multiples[-1]), size) if curve else pods
+                job.nodes[uid] = node
+        if job.start is None and len(job.pods) > len(job.workers):
+            self._read_shapes(job)
+        elif not job.shapes:
+            job.shapes = [self.capacity.shape_of(job.template)]
+        exists = bool(job.pods or job.start)
+        self._write_sizes(job, exists)
+        self._write_progress(job, now)
+        self.changed[job] = None
+        if exists and job.row.is_listed:
+            self.columns.update(job.row)
+        else:
+            self._list(job, exists and job not in self._hidden)
+
+    def _read_shapes(self, job: Job) -> None:
+        own_pods = list(job.pods.values())
+        if job.workers:
+            own_pods = [pod for pod in own_pods if pod.uid not in job.workers]
+        job.shapes = self.capacity.shapes_of(own_pods)
+        job.own = len(own_pods)
+        if job.nodes and job.shapes.count(job.shapes[0]) < job.own:
+            placed_first = [job.pods[uid] for uid in job.nodes | job.pods if uid not in job.workers]
+            job.shapes = self.capacity.shapes_of(placed_first)
+        job.min_size = quorum(self._objects, job.template)
+        if job.submitted and job.own >= job.min_size:
+            job.shapes = job.shapes_at(max(job.submitted, job.own))
+            job.min_size = job.template.gang_min
+
+    def _write_sizes(self, job: Job, exists: bool) -> None:
+        row = job.row
+        placed = len(job.nodes)
+        pods = len(job.shapes)
+        size = placed
+        if job.start:
+            size += len(job.start.nodes)
+        row.size = size
+        row.pods = pods
+        row.min_size = job.min_size
+        row.max_size = pods
+        row.elastic = job.curve is not None
+        if job.curve:
+            row.max_size = max(int(pods * job.curve.multiples[-1]), size)
         row.limit = size if pods < job.min_size else row.max_size
-        row.shape = shape = shapes[0] if pods == 1 else capacity.mean_shape(shapes)
+        row.shape = job.shapes[0] if pods == 1 else self.capacity.mean_shape(job.shapes)
         row.waits = exists and size < row.limit and size < pods
         # Counts by node say nothing about pods that differ, or about a job that may stay where it is.
-        row.needed = 0 if size or shape in capacity.means else job.min_size
+        row.needed = 0 if size or row.shape in self.capacity.means else job.min_size
         row.threshold = row.needed if row.waits else NEVER
-        row.admitted = len(nodes | job.queued) if job.queued else placed
+        row.admitted = len(job.nodes | job.queued) if job.queued else placed
         row.stalled = row.admitted > placed
-        if row.stalled or self.stalled:
-            (self.stalled.add if row.stalled else self.stalled.discard)(job)
+        if row.stalled:
+            self.stalled.add(job)
+        elif self.stalled:
+            self.stalled.discard(job)
+
+    def _write_progress(self, job: Job, now: int) -> None:
+        """Add the progress at the rates that held until now, and then set the new rates."""
+        row = job.row
+        placed = len(job.nodes)
         if row.ran_s_rate or row.done_s_rate:
             elapsed = (now - row.since) / SECOND
             row.ran_s += row.ran_s_rate * elapsed
@@ -309,13 +367,10 @@ class JobStore:
             row.done_s += row.done_s_rate * elapsed
         if job.was_interrupted and not (placed and row.ran_s_rate):
             self._set_back(job)
-        row.since, row.ran_s_rate, row.service_rate = now, placed > 0, placed and placed * service_rate(pod)
-        row.done_s_rate = curve.at(placed / pods) if curve else placed > 0
-        self.changed[job] = None
-        if exists and row.is_listed:
-            self.columns.update(row)
-        else:
-            self._list(job, exists and job not in self._hidden)
+        row.since = now
+        row.ran_s_rate = placed > 0
+        row.service_rate = placed and placed * service_rate(job.template)
+        row.done_s_rate = job.curve.at(placed / row.pods) if job.curve else placed > 0
 
     def _set_back(self, job: Job) -> None:
         """Follow what an interrupted job has kept, as after a crash, until it runs again."""
@@ -339,7 +394,10 @@ class JobStore:
     def hide(self, jobs: Iterable[Job], *, undo: bool = False) -> None:
         """Leave jobs out of the table, or ``undo`` that from the next :meth:`sync` on."""
         for job in jobs:
-            (self._hidden.discard if undo else self._hidden.add)(job)
+            if undo:
+                self._hidden.discard(job)
+            else:
+                self._hidden.add(job)
             self._list(job, False)
             if undo and self.by_key.get(job.key) is job:
                 self.dirty[job] = None

@@ -27,10 +27,12 @@ class _Column:
     """A read-only column, computed on first use: by a method, or from the store's column of its name."""
 
     def __init__(self, source: str | Callable[[JobTable], AnyArray]) -> None:
-        self.__doc__, self._source = source if isinstance(source, str) else source.__doc__, source
+        self.__doc__ = source if isinstance(source, str) else source.__doc__
+        self._source = source
 
     def __set_name__(self, owner: type, name: str) -> None:
-        self._name, self._is_stored = name, isinstance(self._source, str) and name not in _DERIVED
+        self._name = name
+        self._is_stored = isinstance(self._source, str) and name not in _DERIVED
 
     def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
         if jobs is None:
@@ -75,8 +77,10 @@ class JobTable:
     def __init__(self, store: JobStore, now: int) -> None:
         self._store = store
         self._now = now
-        self._jobs, self.columns = store.listed, store.columns
-        self.changed_jobs, store.changed = store.changed, {}
+        self._jobs = store.listed
+        self.columns = store.columns
+        self.changed_jobs = store.changed
+        store.changed = {}
 
     def __len__(self) -> int:
         return len(self._jobs)

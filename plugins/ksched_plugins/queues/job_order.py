@@ -98,7 +98,8 @@ class JobOrder:
 
     def _ask_for_ranks(self, plan: JobPlan, jobs: JobTable) -> Any:
         """Call :meth:`rank` for the jobs whose run time has changed."""
-        ranks, ranked_at = plan.memory("rank"), plan.memory("ranked at", np.nan)
+        ranks = plan.memory("rank")
+        ranked_at = plan.memory("ranked at", np.nan)
         stale = ((ranked_at != self._run_times(jobs)) | self.order_changes) & self._contenders(plan, jobs)
         for row in stale.nonzero()[0].tolist():
             rank: Any = self.rank(jobs.pod(row), self._run_times(jobs).item(row))
@@ -107,7 +108,8 @@ class JobOrder:
                 observe_rank(self, "rank", keys)
                 return np.unique(np.fromiter(keys, dtype=object), return_inverse=True)[1]
             observe_rank(self, "rank", rank)
-            ranks[row], ranked_at[row] = float(rank), self._run_times(jobs)[row]
+            ranks[row] = float(rank)
+            ranked_at[row] = self._run_times(jobs)[row]
         return ranks
 
     def _fill(self, plan: JobPlan, order: IntArray) -> None:
