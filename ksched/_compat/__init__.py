@@ -28,6 +28,8 @@ _METHODS: dict[str, dict[str, str]] = _MOVED["methods"]
 """Module -> ``Class.old`` -> the method's new name."""
 _ADVICE: dict[str, str] = _MOVED["advice"]
 """A target that exists only for compatibility -> what to use instead."""
+_SINCE: dict[str, str] = _MOVED["since"]
+"""A target -> the release that deprecated its old names, unless that is 0.4.0."""
 
 EXTENSIONS = {
     "framework.framework": "_compat.framework",
@@ -52,7 +54,7 @@ def absolute(path: str) -> str:
 
 def _warn_moved(old: str, module: str, name: str = "") -> None:
     new = f"{module}.{name}" if name else module
-    warn(old, _ADVICE.get(new) or _ADVICE.get(module) or absolute(new))
+    warn(old, _ADVICE.get(new) or _ADVICE.get(module) or absolute(new), _SINCE.get(module, "0.4.0"))
 
 
 def _forward_missing_names(module: ModuleType) -> None:

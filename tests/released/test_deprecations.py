@@ -50,6 +50,7 @@ def warned(source):
         ("import ksched.cluster.scheduler as s\ns.SchedulerConfig", 2, "scheduler.scheduler.SchedulerModel"),
         ("from ksched.traces.replay import replay", 1, "timestamp, inflate or snapshot"),
         ("from ksched_plugins.queues.job_preemption import select_victims", 1, "plan.start"),
+        ("from ksched_plugins.backfilling.forecast import CapacityForecast", 1, "since ksched 0.6.0; use Backfill"),
         ("framework.asked('bind', pod)", 1, "Framework.plugins_for"),
         ("from ksched_plugins.shares.owners import Holdings\nHoldings('user').give_back(pod)", 2, "Holdings.release"),
         ("framework.signatures", 1, "Framework.evaluation"),
