@@ -65,10 +65,12 @@ class JobStarts:
         nodes = [names[row] for row in rows[kept:]]
         limits = None if change.limits is None else self._by_name(change.limits)
         self._states.move(job, STARTING)
-        choices = change.devices and {names[row]: devices for row, devices in change.devices.items()}
+        choices = None
+        if change.devices:
+            choices = {names[row]: devices for row, devices in change.devices.items()}
         expires = self._kernel.now + PATIENCE
         devices = change.placement.devices[kept:]
-        job.start = Start(nodes, shapes[kept:], limits, reserves, expires, devices, choices or None, is_pinned)
+        job.start = Start(nodes, shapes[kept:], limits, reserves, expires, devices, choices, is_pinned)
         if job.curve:
             self._workers.grow(job, len(rows))
         if reserves:
@@ -181,7 +183,8 @@ class JobStarts:
         if planner.rejections(job, shape, first_rows, []):
             return None
         for pod, node, devices in zip_longest(pods, start.nodes, start.devices):
-            self._limits[pod.uid] = NodeLimits({node: 1}, [pod.uid], table, devices and {node: [devices]})
+            choices = {node: [devices]} if devices else None
+            self._limits[pod.uid] = NodeLimits({node: 1}, [pod.uid], table, choices)
         return True
 
     def _confine_reserved(self, job: Job, start: Start, pods: list[PodView], shapes: list[int]) -> bool:
