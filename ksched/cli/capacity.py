@@ -19,7 +19,7 @@ _SCRIPT = "drain.sh"
 
 
 def capacity(
-    sources: Annotated[
+    trace: Annotated[
         list[str],
         typer.Argument(
             metavar="TRACE...",
@@ -88,13 +88,13 @@ def capacity(
     from ksched.traces.formats.kubectl import dump_name
     from ksched.traces.known_files import dump_paths
 
-    path = Path(sources[0])
-    dump = dump_paths(sources)
+    path = Path(trace[0])
+    dump = dump_paths(trace)
     is_experiment = not dump and (path.suffix in (".yaml", ".yml") or (path / FILE).is_file())
     if is_experiment and policy:
         raise InputError("an experiment file names its own policies", where="--policy")
-    trace = dump or sources[0]
-    inputs = (trace,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, trace)
+    workload = dump or trace[0]
+    inputs = (workload,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, workload)
     estimates = None if dump else implied_estimates(policy or (), "--policy")
     keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))

@@ -45,7 +45,7 @@ class Budgets:
 
     def _add(self, budget: PodDisruptionBudget, selected: Sequence[PodView], placed: set[str]) -> None:
         running = [pod for pod in selected if pod.uid in placed and pod.pod.status.phase == RUNNING]
-        healthy = sum(map(_is_ready, running))
+        healthy = sum(map(is_ready, running))
         desired = desired_healthy(budget, len(selected))
         allowed = budget.status.disruptions_allowed
         self._allowed[budget.key] = healthy - desired if allowed is None else allowed
@@ -54,7 +54,7 @@ class Budgets:
             other = self._covering.setdefault(pod.uid, budget.key)
             if other != budget.key:
                 self.refusals[pod.uid] = f"the disruption budgets {other} and {budget.key}, which overlap"
-            elif _is_ready(pod) or not frees_unready:
+            elif is_ready(pod) or not frees_unready:
                 self._charged[pod.uid] = budget.key
                 if self._allowed[budget.key] < 1:
                     self.refusals[pod.uid] = f"the disruption budget {budget.key}, which allows no eviction"
@@ -71,6 +71,7 @@ class Budgets:
         return selected
 
 
-def _is_ready(pod: PodView) -> bool:
+def is_ready(pod: PodView) -> bool:
+    """Return whether a bound pod is ready. It is, unless it says otherwise."""
     ready = condition_of(pod.pod.status.conditions, "Ready")
     return ready is None or ready.status == "True"

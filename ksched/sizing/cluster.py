@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ksched.features.consolidation.staying import CONTROL_PLANE, Reason, StayRules
 from ksched.objects import KubeObject, Node, Pod, PodSpec, allocatable_amounts
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
@@ -30,9 +31,8 @@ from ksched.traces.kubernetes.recorded import (
     recorded_objects,
     workload_titles,
 )
-from ksched.traces.kubernetes.staying import CONTROL_PLANE, Reason, StayRules
 from ksched.traces.nodes import cluster_nodes, node_objects, published_objects, there_at_start
-from ksched.traces.pools import NodePools, Row, lasting_taints, pool_label
+from ksched.traces.pools import NodePools, Row, is_cordoned, lasting_taints, pool_label
 from ksched.traces.replay import snapshot_pods
 from ksched.traces.trace import column, workload_rows
 
@@ -82,6 +82,11 @@ class Pool:
     free: Counter[str] = field(default_factory=Counter)
 
     @property
+    def is_retired(self) -> bool:
+        """Whether all its nodes are cordoned or unready, as during a migration to another pool."""
+        return all(map(is_cordoned, self.nodes))
+
+    @property
     def has_devices(self) -> bool:
         """Whether its nodes have GPUs or other devices."""
         return any(name in GPU_RESOURCES or name.startswith(DEVICES) for name in +self.free)
@@ -111,6 +116,9 @@ class SizedCluster:
         self._tied: set[str] = set()
         self._cordoned: set[str] = set()
         self._names = set(trace.nodes["name"].to_pylist())
+        self._new_nodes: defaultdict[tuple[str, str], list[Node]] = defaultdict(list)
+        """By pool and zone. All searches use the same ones, so that no name depends on an earlier search."""
+        self._specs_with_os: dict[tuple[int, str | None], PodSpec] = {}
         self.pools = self._pools()
         self.present = {node.name: node for pool in self.pools for node in pool.nodes}
         self.pool_of = {node.name: pool.name for pool in self.pools for node in pool.nodes}
@@ -150,6 +158,10 @@ class SizedCluster:
     def is_pinned(self, replica: Replica) -> bool:
         """Return whether a replica stays on its node in every trial."""
         return replica.pod.uid in self.settled and replica.node in self.reasons
+
+    def breaks_rules(self, replica: Replica) -> bool:
+        """Return whether a replica may remain on a node that the scheduler would not give it."""
+        return replica.pod.uid in self.settled and replica.pod.key in self.rules.rejected
 
     def _pools(self) -> list[Pool]:
         trace, found = self._trace, NodePools(self._trace.tables())
@@ -219,13 +231,22 @@ class SizedCluster:
 
     def _on_its_system(self, pod: Pod, system: str | None, workload: str) -> Pod:
         """Keep a pod on the only operating system that its images are known to run on."""
-        if system is None or OS_LABEL in pod.spec.node_selector:
-            return pod
-        foreign = (pool for pool in self.pools if pool.nodes[0].metadata.labels.get(OS_LABEL, system) != system)
-        if not any(_admits(pool, pod.spec) for pool in foreign):
+        key = (id(pod.spec), system)
+        if key not in self._specs_with_os:
+            self._specs_with_os[key] = self._with_system(pod.spec, system)
+        if self._specs_with_os[key] is pod.spec:
             return pod
         self.without_os.add(workload)
-        return pod.replaced(spec=pod.spec.replaced(node_selector=pod.spec.node_selector | {OS_LABEL: system}))
+        return pod.replaced(spec=self._specs_with_os[key])
+
+    def _with_system(self, spec: PodSpec, system: str | None) -> PodSpec:
+        """Select ``system`` if a spec allows others. A pending pod is taken to need Linux if it may run there."""
+        allowed = {pool.nodes[0].metadata.labels.get(OS_LABEL) for pool in self.pools if _admits(pool, spec)}
+        if system is None and "linux" in allowed:
+            system = "linux"
+        if system is None or OS_LABEL in spec.node_selector or allowed <= {system, None}:
+            return spec
+        return spec.replaced(node_selector=spec.node_selector | {OS_LABEL: system})
 
     def shuffled(self, replicas: Sequence[Replica], seed: int) -> list[Replica]:
         """Let the workloads arrive in a random order. Those on nodes that pods name keep their lead."""
@@ -301,14 +322,24 @@ class SizedCluster:
     def nodes(self, sizes: Sizes) -> list[Node]:
         """List the nodes that the pools have at these sizes. New ones go to the zones that have the fewest."""
         for pool, size in zip(self.pools, sizes, strict=True):
-            counts = Counter(self.zone_of[node.name] for node in pool.order) if size > len(pool.order) else Counter()
-            while size > len(pool.order):
-                zone = min(pool.new_nodes, key=counts.__getitem__)
-                counts[zone] += 1
-                pool.order.append(self._new_node(pool.new_nodes[zone], zone))
-                self.pool_of[pool.order[-1].name] = pool.name
+            if size > len(pool.order):
+                self._extend(pool, size)
         kept = {node.name: node for pool, size in zip(self.pools, sizes, strict=True) for node in pool.order[:size]}
-        return [kept[name] for name in self.zone_of if name in kept]
+        present = [kept[name] for name in self.zone_of if name in kept and name in self.present]
+        return present + [kept[name] for name in sorted(kept.keys() - self.present.keys())]
+
+    def _extend(self, pool: Pool, size: int) -> None:
+        counts = Counter(self.zone_of[node.name] for node in pool.order)
+        added = Counter(self.zone_of[node.name] for node in pool.order if node.name not in self.present)
+        while size > len(pool.order):
+            zone = min(pool.new_nodes, key=counts.__getitem__)
+            created = self._new_nodes[pool.name, zone]
+            if added[zone] == len(created):
+                created.append(self._new_node(pool.new_nodes[zone], zone))
+                self.pool_of[created[-1].name] = pool.name
+            pool.order.append(created[added[zone]])
+            counts[zone] += 1
+            added[zone] += 1
 
     def _new_node(self, row: Mapping[str, object], zone: str) -> Node:
         name = free_name(str(row["name"]), "more", self._names)

@@ -16,7 +16,7 @@ from ksched.framework.listers import Listers
 from ksched.framework.protocols import is_shipped
 from ksched.objects import Namespace, Node, Quantity, Taint
 from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
-from ksched.objects.core.tolerations import NO_SCHEDULE
+from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.sizing.claims import ClaimLedger
@@ -180,6 +180,11 @@ class Packing:
         for name, placed in held:
             table.add_pod(placed.pod, name, placed.devices)
         return pending
+
+
+def tolerates_cordon(replica: Replica) -> bool:
+    """Return whether the scheduler may put a replica on a cordoned node."""
+    return find_untolerated([_UNSCHEDULABLE], replica.pod.tolerations, (NO_SCHEDULE,)) is None
 
 
 def _cordoned(node: Node) -> Node:

@@ -10,10 +10,10 @@ import pandas as pd
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
+from ksched.features.consolidation.staying import CONTROL_PLANE, KEPT, RULES, Reason
 from ksched.objects import Node
 from ksched.sizing.limits import named
 from ksched.sizing.result import Answer, Capacity
-from ksched.traces.kubernetes.staying import CONTROL_PLANE, KEPT, RULES, Reason
 
 _MOST_REASONS = 5
 
@@ -70,6 +70,7 @@ class PoolCapacity(Capacity):
         survive: "node" or "zone" if there is room for the worst such loss.
         warnings: What could make the answers wrong.
         pending_now: The number of replicas that have no node in the snapshot.
+        unready_now: The number of those that have one and are not ready.
     """
 
     answers: Mapping[str, PoolAnswer]
@@ -78,6 +79,7 @@ class PoolCapacity(Capacity):
     survive: str | None = None
     warnings: tuple[str, ...] = ()
     pending_now: int = 0
+    unready_now: int = 0
 
     @property
     def pools(self) -> pd.DataFrame:
@@ -122,6 +124,8 @@ class PoolCapacity(Capacity):
         lines = [f"Fewest nodes on which every replica runs{loss} ({how})"]
         if self.pending_now:
             lines.append(f"Today, there is no node for {count(self.pending_now, 'replica', ',')}.")
+        elif self.unready_now:
+            lines.append(f"Today, every replica has a node, including {count(self.unready_now, 'unready pod', ',')}.")
         else:
             lines.append(f"Today, every replica runs on the present {count(len(self.present), 'node', ',')}.")
         for policy, answer in self.answers.items():
@@ -150,16 +154,16 @@ class PoolCapacity(Capacity):
         ]:
             yield f"  If pods arrive in another order than by age, you may need {', '.join(more)}."
         for title, pods in (
-            ("No node at any size", answer.unplaceable),
-            (f"Cannot survive the loss of a {self.survive} at any size", answer.unsaved),
+            ("At no size is there a node for", answer.unplaceable),
+            (f"After the loss of a {self.survive}, no size has a node for", answer.unsaved),
         ):
             by_reason: dict[str, list[str]] = {}
             for pod, reason in pods.items():
                 by_reason.setdefault(reason, []).append(pod)
             for reason, names in list(by_reason.items())[:_MOST_REASONS]:
-                yield f"  {title}: {named(names, 1)} ({reason})"
+                yield f"  {title} {named(names, 1)} ({reason})."
             if others := sum(map(len, list(by_reason.values())[_MOST_REASONS:])):
-                yield f"  {title}: {count(others, 'other pod', ',')}, listed in pending.csv"
+                yield f"  {title} {count(others, 'other pod', ',')}, listed in pending.csv."
 
     def _explanations(self, answer: PoolAnswer) -> Iterator[str]:
         if answer.afresh is not None:
@@ -174,7 +178,7 @@ class PoolCapacity(Capacity):
             if reason.rule not in (CONTROL_PLANE, KEPT):
                 by_rule.setdefault(reason.rule, []).append(node)
         for rule, (first, *others) in by_rule.items():
-            sentence = f"Node {first} stays: {answer.reasons[first].text}"
+            sentence = f"Node {first} stays because of {answer.reasons[first].text}"
             if others:
                 sentence += f". The same rule keeps {len(others):,} more"
             yield f"{sentence} (--release {rule})." if rule in RULES else f"{sentence}."

@@ -3,24 +3,23 @@
 Pools that share no replica form separate groups, which are searched in the same trials. A search starts at the lower
 bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed. Since
 it also depends on the order in which pods arrive, it is then checked in other orders. A drain must hold in those
-too, because its evictions race. Whenever a plan shows that some node or pod has to stay, the search starts again.
+too, because its evictions race.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Container, Generator, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Sequence
 from typing import NamedTuple
 
 from ksched.common import limits
 from ksched.objects import Node
 from ksched.objects.resources import CPU, MEMORY
-from ksched.sizing.cluster import IMMOVABLE, Replica, SizedCluster, Sizes
+from ksched.sizing.cluster import Replica, SizedCluster, Sizes
 from ksched.sizing.limits import Bound, lower_bound, obstacle
 from ksched.sizing.packing import Packing, Pending
 from ksched.sizing.plan_checks import balanced_over_zones, without_empty_nodes
-from ksched.traces.kubernetes.staying import Reason
 
 Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
 """Places replicas on nodes, with a seed for ties."""
@@ -42,9 +41,16 @@ class PoolSizes(NamedTuple):
     in_any_order: Sizes | None
     """Sizes that were also enough in the other orders of arrival; None if none were found."""
     nodes: list[Node]
-    reasons: dict[str, Reason]
-    afresh: int | None = None
-    """The larger size that scheduling all pods in the order of their age takes, if pods were left in place instead."""
+    groups: list[Group]
+    trials: dict[Sizes, int]
+    """The number of pending replicas at each size that was tried."""
+
+
+class NoSize(Exception):
+    """Some replicas stay ``pending`` however much the pools grow."""
+
+    def __init__(self, pending: list[Pending]) -> None:
+        self.pending = pending
 
 
 class _TooLarge(Exception):
@@ -55,117 +61,69 @@ class _TooLarge(Exception):
 
 
 class PoolSearch:
-    """One policy's search.
-
-    Attributes:
-        unplaceable: The replicas that find no node at any size. The others are sized without them.
-        unsaved: Those that find none after some loss, at any size.
-        trials: The number of pending replicas at each size that was tried.
-    """
+    """One search for the ``replicas`` of a cluster. The ``unsaved`` ones need no node after a loss."""
 
     def __init__(
         self,
         cluster: SizedCluster,
+        replicas: Sequence[Replica],
+        unsaved: Sequence[Replica],
         pack: Pack,
         seeds: Sequence[int],
         survive: str | None,
         progress: Callable[[str], object],
     ) -> None:
-        self.unplaceable: list[Pending] = []
-        self.unsaved: list[Pending] = []
-        self.trials: dict[Sizes, int] = {}
-        self._cluster, self._pools, self._pack = cluster, cluster.pools, pack
-        self._seeds, self._survive, self._progress = seeds, survive, progress
-        self._replicas = list(cluster.replicas)
+        self._cluster = cluster
+        self._pools = cluster.pools
+        self._replicas = replicas
+        self._regular = [replica for replica in replicas if not cluster.breaks_rules(replica)]
+        """The replicas that bounds can count on."""
+        self._exempt = set(map(_kind, unsaved))
+        self._pack = pack
+        self._seeds = seeds
         if cluster.drain:
             self._seeds = (*seeds, *OTHER_ORDERS)
-        self._hard_to_drain: set[str] = set()
-        self._exempt: set[tuple[str, int]] = set()
+        self._survive = survive
+        self._progress = progress
+        self._trials: dict[Sizes, int] = {}
         self._results: dict[tuple[frozenset[str], int], list[Pending]] = {}
         self._placements: dict[frozenset[str], dict[str, str]] = {}
         self._failed: dict[tuple[Group, Sizes], list[Pending]] = {}
-        self._largest = [0] * len(self._pools)
-        self._is_one_group = False
         self._unlucky = seeds[0]
         """The seed that failed last, which is tried first."""
+        self._bounds = [
+            max(self._staying(number), self._bound(number), key=lambda bound: bound.nodes)
+            for number in range(len(self._pools))
+        ]
+        self._largest = [max(pool.usable, bound.nodes) for pool, bound in zip(self._pools, self._bounds, strict=True)]
+        self._form_groups(dict.fromkeys(replica.pools for replica in replicas))
 
     def run(self) -> PoolSizes:
-        """Find the sizes. A cluster is not told to grow for pods that it runs today."""
-        cluster = self._cluster
-        cluster.reset()
-        if cluster.drain:
-            running = [replica for replica in self._replicas if replica.node is not None]
-            today = self._pack(list(cluster.present.values()), running, self._seeds[0])
-            self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")}
-        plan = self._plan()
-        grown = {number for number, pool in enumerate(self._pools) if plan.sizes[number] > pool.usable}
-        if not grown or cluster.drain or self._survive:
-            return plan
-        affected = [self._pools[member] for number in grown for member in self._group_of[number]]
-        residents = {
-            replica.pod.uid for pool in affected for node in pool.nodes for replica in cluster.residents[node.name]
-        }
-        if residents <= cluster.settled:
-            return plan
-        earlier = list(self.unplaceable), self.trials
-        cluster.settled |= residents
-        in_place = self._plan()
-        if self._added(in_place) < self._added(plan) and self.unplaceable == earlier[0]:
-            return in_place._replace(afresh=len(plan.nodes))
-        self.unplaceable, self.trials = earlier
-        return plan
+        """Find the sizes.
 
-    def _added(self, plan: PoolSizes) -> int:
-        return sum(node.name not in self._cluster.present for node in plan.nodes)
-
-    def _plan(self) -> PoolSizes:
-        """Search until a plan leaves every DaemonSet a host."""
-        cluster = self._cluster
-        while True:
-            self._restart()
-            plan = self._search_and_set_aside()
-            reasons = cluster.rules.reasons(cluster.leaving(plan.nodes))
-            if reasons.keys() <= cluster.reasons.keys():
-                return plan
-            cluster.reasons = reasons | cluster.reasons
-
-    def _restart(self) -> None:
-        """Forget all trials, after a change of the nodes that stay or of the replicas that are sized."""
-        self._cluster.order_nodes(self._hard_to_drain)
-        self._results = {}
-        self._failed = {}
-        self.trials = {}
-        self._largest = [0] * len(self._pools)
-        self._prepare()
-
-    def _search_and_set_aside(self) -> PoolSizes:
-        """Search, and set aside the replicas that no size helps whenever some seem to be left."""
-        if any(not replica.pools for replica in self._replicas) or self._survive:
-            self._set_aside(self._seeds[0])
-        had_room = False
+        Raises:
+            NoSize: No size is enough.
+        """
+        lacks_pool = any(not replica.pools and not self._cluster.is_pinned(replica) for replica in self._replicas)
+        if lacks_pool or self._survive:
+            self._raise_largest(self._seeds[0])
+        was_raised = False
         while True:
             try:
                 return self._search()
             except _TooLarge as error:
-                # If this happens twice without a replica to blame, the groups influence each other.
-                if not self._set_aside(error.seed):
-                    self._is_one_group, had_room = had_room, True
-                self._prepare()
+                self._raise_largest(error.seed)
+            # If this happens twice without a replica to blame, the groups influence each other.
+            if was_raised:
+                self._form_groups([tuple(range(len(self._pools)))])
+            was_raised = True
 
     # -- bounds and groups ------------------------------------------------------------------------------------
 
-    def _prepare(self) -> None:
-        """Compute the bounds and the groups for the replicas that are sized."""
+    def _form_groups(self, shared: Iterable[Group]) -> None:
         numbers = range(len(self._pools))
-        # A pinned pod may break the rules that bounds rest on.
-        self._movable = [replica for replica in self._replicas if not self._cluster.is_pinned(replica)]
-        self._bounds = [
-            max(self._staying(number), self._bound(number), key=lambda bound: bound.nodes) for number in numbers
-        ]
-        pairs = zip(self._pools, self._bounds, self._largest, strict=True)
-        self._largest = [max(len(pool.nodes), bound.nodes, largest) for pool, bound, largest in pairs]
         self._group_of: dict[int, Group] = {number: (number,) for number in numbers}
-        for pools in [tuple(numbers)] if self._is_one_group else dict.fromkeys(one.pools for one in self._replicas):
+        for pools in shared:
             joined = tuple(sorted({member for pool in pools for member in self._group_of[pool]}))
             self._group_of |= dict.fromkeys(joined, joined)
         self._groups = list(dict.fromkeys(self._group_of.values()))
@@ -179,7 +137,7 @@ class PoolSearch:
         pool = self._pools[number]
         if pool.is_fixed:
             return Bound(0, "")
-        own = [replica for replica in self._movable if replica.pools == (number,)]
+        own = [replica for replica in self._regular if replica.pools == (number,)]
         bound, saved = lower_bound(own, pool.free), [replica for replica in own if _kind(replica) not in self._exempt]
         if self._survive is None or not saved or (self._survive == "zone" and "" in pool.new_nodes):
             return bound
@@ -191,13 +149,13 @@ class PoolSearch:
         free: Counter[str] = Counter()
         for number in group:
             free |= self._pools[number].free
-        together = lower_bound([one for one in self._movable if one.pools and one.pools[0] in group], free).nodes
+        together = lower_bound([one for one in self._regular if one.pools and one.pools[0] in group], free).nodes
         return max(together, sum(self._bounds[number].nodes for number in group))
 
     def _least(self, number: int, sizes: Sequence[int]) -> int:
         """Bound a pool's size, given those of the others in its group."""
         group, missing = self._group_of[number], Counter[str]()
-        for replica in self._movable if len(group) > 1 else list[Replica]():
+        for replica in self._regular if len(group) > 1 else list[Replica]():
             missing.update(replica.requests if replica.pools and replica.pools[0] in group else {})
         for other in set(group) - {number}:
             missing.subtract({name: amount * sizes[other] for name, amount in self._pools[other].free.items()})
@@ -229,7 +187,7 @@ class PoolSearch:
             self._progress(f"{sum(sizes):,} nodes, {trial}: {len(_worst(pending)):,} pending")
             if seed not in self._seeds:
                 return pending
-            self.trials[sizes] = max(self.trials.get(sizes, 0), len(_worst(pending)))
+            self._trials[sizes] = max(self._trials.get(sizes, 0), len(_worst(pending)))
             for group in self._groups:
                 own = [one for one in pending if self._group(one) == group]
                 if any(not one.replica.pod.info.pod_affinity or len(own) == len(pending) for one in own):
@@ -260,46 +218,27 @@ class PoolSearch:
                 return pending, seed
         return [], 0
 
-    def _set_aside(self, seed: int) -> bool:
-        """Double all pools for as long as that helps, and set aside the replicas that are still pending, if any."""
+    def _raise_largest(self, seed: int) -> None:
+        """Find sizes at which all replicas fit, or raise NoSize. A retired pool grows only if no other helps."""
+        growing = [number for number, pool in enumerate(self._pools) if not pool.is_fixed]
+        current = [number for number in growing if not self._pools[number].is_retired]
+        pending = self._double(current, seed)
+        if pending and current != growing:
+            pending = self._double(growing, seed)
+        if pending:
+            raise NoSize(pending)
+
+    def _double(self, numbers: Sequence[int], seed: int) -> list[Pending]:
+        """Double the largest sizes of some pools for as long as that helps. Return the replicas that are left."""
         before = math.inf
         while True:
-            sizes = zip(self._pools, self._largest, strict=True)
-            self._largest = [size if pool.is_fixed else max(2 * size, 2 * len(pool.new_nodes)) for pool, size in sizes]
+            for number in numbers:
+                self._largest[number] = 2 * max(self._largest[number], len(self._pools[number].new_nodes))
             pending = self._pending(tuple(self._largest), seed)
-            hopeless = {one.replica.pod.uid for one in pending}
-            if not pending or len(hopeless) >= before or all(not one.replica.pools for one in pending):
-                break
-            before = len(hopeless)
-        if not pending:
-            return False
-        if self._pin(pending):
-            self._restart()
-            if any(not replica.pools for replica in self._movable) or self._survive:
-                self._set_aside(seed)
-            return True
-        unplaced = {one.replica.pod.uid: one for one in pending if one.loss is None}
-        self.unplaceable += unplaced.values()
-        self.unsaved += {one.replica.pod.uid: one for one in pending if one.loss is not None}.values()
-        self._replicas = [replica for replica in self._replicas if replica.pod.uid not in unplaced]
-        self._exempt |= {_kind(one.replica) for one in self.unsaved}
-        self._restart()
-        return True
-
-    def _pin(self, hopeless: Sequence[Pending]) -> bool:
-        """Keep the running workloads of replicas that find no node at any size where they are. Return whether any."""
-        cluster = self._cluster
-        causes = {one.replica.workload: obstacle([one]) for one in hopeless if one.loss is None and one.replica.node}
-        # Without a drain, which of a workload's replicas is left over is only a matter of their order.
-        candidates = [one.replica for one in hopeless if one.loss is None] if cluster.drain else self._movable
-        pinned = False
-        for replica in candidates:
-            if replica.node is not None and replica.workload in causes and not cluster.is_pinned(replica):
-                text = f"pod {replica.pod.key}, which would find no node ({causes[replica.workload]})"
-                cluster.reasons.setdefault(replica.node, Reason(IMMOVABLE, text))
-                cluster.settled.add(replica.pod.uid)
-                pinned = True
-        return pinned
+            left = len({failed.replica.pod.uid for failed in pending})
+            if left >= before or not any(failed.replica.pools for failed in pending):
+                return pending
+            before = left
 
     # -- the search -------------------------------------------------------------------------------------------
 
@@ -321,7 +260,9 @@ class PoolSearch:
         found = self._check(sizes, found)
         bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
         answer = tuple(sizes)
-        self._largest = [max(largest, 2 * size) for largest, size in zip(self._largest, sizes, strict=True)]
+        for number, pool in enumerate(self._pools):
+            if not pool.is_fixed:
+                self._largest[number] = max(self._largest[number], 2 * sizes[number])
         try:
             self._grow_for(OTHER_ORDERS, sizes)
         except _TooLarge:
@@ -329,7 +270,7 @@ class PoolSearch:
         placement = self._placements[self._names(answer)]
         nodes = self._cluster.nodes(answer)
         return PoolSizes(
-            answer, bounds, total, found, placement, tuple(sizes) or None, nodes, dict(self._cluster.reasons)
+            answer, bounds, total, found, placement, tuple(sizes) or None, nodes, self._groups, self._trials
         )
 
     def _check(self, sizes: list[int], limits: list[str]) -> list[str]:
@@ -373,8 +314,14 @@ class PoolSearch:
             before = list(sizes)
             number, step = self._grow(pending, sizes, self._seeds[0], 2 * step)
             too_few = {number: before[number]}
-        for number in sorted(group, key=self._shrinks_first):
-            low, high = self._least(number, sizes) - 1, sizes[number]
+        order = sorted(group, key=self._shrinks_first)
+        floors = [(number, 0) for number in order]
+        if len(group) > 1:
+            # New nodes are given up first, so that none is bought to replace one that is there.
+            floors = [(n, self._pools[n].usable) for n in order if sizes[n] > self._pools[n].usable] + floors
+        for number, floor in floors:
+            low = max(self._least(number, sizes), floor) - 1
+            high = sizes[number]
             low, step = max(low, too_few.get(number, low) if len(group) == 1 else low), 1 if len(group) > 1 else high
             while high - low > 1:
                 sizes[number] = min(low + step, (low + high) // 2)
@@ -394,7 +341,8 @@ class PoolSearch:
         votes = Counter(n for one in pending for n in one.replica.pools if sizes[n] < self._largest[n])
         if not votes:
             raise _TooLarge(seed)
-        number = max(votes, key=lambda number: (votes[number], self._shrinks_first(number)))
+        with_spare_nodes = [number for number in votes if sizes[number] < self._pools[number].usable]
+        number = max(with_spare_nodes or votes, key=lambda number: (votes[number], self._shrinks_first(number)))
         step = max(self._nodes_for(_requests(_worst(pending)), number), least, 1)
         sizes[number] = min(sizes[number] + step, self._largest[number])
         return number, step

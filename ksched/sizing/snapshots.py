@@ -4,32 +4,35 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.framework import TieBreak
+from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.framework.plugin_watch import watching_plugins
+from ksched.framework.protocols import is_shipped
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, OS_LABEL, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import rare_collections
+from ksched.sizing.budgets import is_ready
 from ksched.sizing.cluster import Replica, SizedCluster
 from ksched.sizing.drain_script import drain_flags
 from ksched.sizing.limits import named, obstacle
-from ksched.sizing.packing import Packing, needs_queue
+from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon
+from ksched.sizing.pool_plan import PoolPlan, PoolPlanner
 from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
-from ksched.sizing.pool_search import PoolSearch
 from ksched.sizing.targets import Point, Sample, Target
+from ksched.tables.unknown_names import UnknownName, noting_unknown_names
 from ksched.traces import Trace
-from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.remarks import remarks
@@ -99,23 +102,31 @@ def size_pools(
             hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
             raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
         for policy, spec in specs.items():
-            search = _search(cluster, policy, spec, seeds, survive, progress)
-            with watching_plugins(plugin.cls for plugin in profile_of(spec).plugins()) as watch:
-                answers[policy] = _answer(cluster, search)
+            planner = _planner(cluster, policy, spec, seeds, survive, progress)
+            profile = profile_of(spec)
+            plugins = [plugin.cls for plugin in profile.plugins()]
+            with noting_unknown_names() as unknown, watching_plugins(plugins) as watch:
+                pool_plan = planner.run()
+            answers[policy] = _answer(cluster, pool_plan)
             of_plugins += watch.warnings(len(cluster.present))
-            pending = {sum(sizes): count for sizes, count in sorted(search.trials.items(), key=lambda item: -item[1])}
+            if not all(map(is_shipped, plugins)):
+                of_plugins += _unknown_name_warnings(cluster, profile, unknown.values())
+            trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
+            pending = {sum(sizes): count for sizes, count in trials}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}
             points[policy] = {float(total): Point([target], one, (one,)) for total, one in samples.items()}
     present = {name: cluster.pool_of[name] for name in cluster.present}
-    warnings = (*of_plugins, *remarks(trace, "snapshot"), *_warnings(cluster, survive))
+    evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
+    warnings = (*of_plugins, *remarks(trace, "snapshot"), *_warnings(cluster, survive), *_drain_warnings(evicted))
     pending_now = sum(replica.node is None for replica in cluster.replicas)
+    unready_now = sum(not is_ready(replica.pod) for replica in cluster.replicas if replica.node is not None)
     facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
-    return PoolCapacity(*facts, present, drain, survive, warnings, pending_now)
+    return PoolCapacity(*facts, present, drain, survive, warnings, pending_now, unready_now)
 
 
-def _search(
+def _planner(
     cluster: SizedCluster, policy: str, spec: RunSpec, seeds: Sequence[int], survive: str | None, progress: bool
-) -> PoolSearch:
+) -> PoolPlanner:
     tie_break = TieBreak(spec.config["cluster"]["scheduler"]["tie_break"])
 
     def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int) -> Packing:
@@ -125,25 +136,26 @@ def _search(
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
             sys.stderr.write(f"{policy}, {text}\n")
 
-    return PoolSearch(cluster, pack, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
+    return PoolPlanner(cluster, pack, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
 
 
-def _answer(cluster: SizedCluster, search: PoolSearch) -> PoolAnswer:
-    found, names = search.run(), [pool.name for pool in cluster.pools]
-    rows = zip(cluster.pools, found.sizes, found.bounds, found.limits, strict=True)
+def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
+    sized = plan.sized
+    names = [pool.name for pool in cluster.pools]
+    rows = zip(cluster.pools, sized.sizes, sized.bounds, sized.limits, strict=True)
     return PoolAnswer(
-        None if search.unplaceable else sum(found.sizes),
-        in_any_order=None if found.in_any_order is None else dict(zip(names, found.in_any_order, strict=True)),
+        None if plan.unplaceable else sum(sized.sizes),
+        in_any_order=None if sized.in_any_order is None else dict(zip(names, sized.in_any_order, strict=True)),
         pools={pool.name: PoolSize(len(pool.nodes), size, bound, limit) for pool, size, bound, limit in rows},
-        lower_bound=found.total_bound,
-        nodes=tuple(found.nodes),
-        reasons=found.reasons,
-        added={node.name: cluster.pool_of[node.name] for node in found.nodes if node.name not in cluster.present},
-        afresh=found.afresh,
-        drain_steps=_drain_steps(cluster, found.nodes),
-        placement=found.placement,
-        unplaceable={one.replica.pod.key: obstacle([one]) for one in search.unplaceable},
-        unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in search.unsaved},
+        lower_bound=sized.total_bound,
+        nodes=tuple(sized.nodes),
+        reasons=plan.reasons,
+        added={node.name: cluster.pool_of[node.name] for node in sized.nodes if node.name not in cluster.present},
+        afresh=plan.afresh,
+        drain_steps=_drain_steps(cluster, sized.nodes),
+        placement=sized.placement,
+        unplaceable={one.replica.pod.key: obstacle([one]) for one in plan.unplaceable},
+        unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in plan.unsaved},
     )
 
 
@@ -163,20 +175,34 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
     if cordoned := [node.name for pool in cluster.pools for node in pool.nodes if node.spec.unschedulable]:
         yield f"cordoned or unready nodes take no pods, and go unless they have a reason to stay: {named(cordoned)}"
     if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
-        yield f"there are no PodDisruptionBudgets; if the cluster has some, {EXPORT}"
+        yield "the dump has no PodDisruptionBudgets; if the cluster has some, use `ksched snapshot`"
     if cluster.without_os:
         yield (
             "the plan keeps pods on their operating system, but the scheduler would not; first give these a "
             f"nodeSelector for {OS_LABEL}: {named(sorted(cluster.without_os))}"
         )
-    unpinned = (replica for replica in cluster.replicas if replica.node and not cluster.is_pinned(replica))
-    if cluster.drain and (bare := [replica.pod.key for replica in unpinned if replica.workload.startswith("Pod ")]):
-        yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
     if survive == "zone" and (strict := list(_strictly_spread(cluster))):
         yield (
             "until the Nodes of a lost zone are deleted, a hard spread over zones keeps replicas pending, unless its "
             f"nodeTaintsPolicy is Honor: {named(strict)}"
         )
+
+
+def _unknown_name_warnings(cluster: SizedCluster, profile: Profile, names: Iterable[UnknownName]) -> Iterator[str]:
+    """Describe the names that plugins read in vain, unless only the nodes of some trial lacked them."""
+    table = node_table(profile.features)
+    for node in cluster.present.values():
+        table.add_node(node)
+    known = {*table.offered(), *table.labels.keys()}
+    known.update(name for pod in cluster.expected for name in pod.info.requests)
+    return (name.sentence(table) for name in names if name.kind == "usage" or name.name not in known)
+
+
+def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:
+    if bare := [replica.pod.key for replica in evicted if replica.pod.owner is None]:
+        yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
+    if tolerant := [replica.workload for replica in evicted if tolerates_cordon(replica)]:
+        yield f"pods that tolerate a cordon may return to a drained node, and end when it is deleted: {named(tolerant)}"
 
 
 def _strictly_spread(cluster: SizedCluster) -> Iterator[str]:

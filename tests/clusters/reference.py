@@ -38,17 +38,17 @@ def is_daemon(pod):
     return any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
 
 
-def _selects(selector, labels):
+def selects(selector, labels):
     needs = [term["matchExpressions"] for term in selector["nodeSelectorTerms"]]
     return any(all(labels.get(need["key"]) in need["values"] for need in term) for term in needs)
 
 
-def _chooses(spec, labels):
+def chooses(spec, labels):
     required = spec.get("affinity", {}).get("nodeAffinity", {}).get(REQUIRED)
-    return spec.get("nodeSelector", {}).items() <= labels.items() and (required is None or _selects(required, labels))
+    return spec.get("nodeSelector", {}).items() <= labels.items() and (required is None or selects(required, labels))
 
 
-def _tolerates(spec, node):
+def tolerates(spec, node):
     taints = [taint["key"] for taint in node.get("spec", {}).get("taints", ())]
     return all(any(one.get("key", key) == key for one in spec.get("tolerations", ())) for key in taints)
 
@@ -67,7 +67,7 @@ def violations(items, nodes, placement, *, afresh=True):
     found = [f"{key} is on the unknown node {placement[key]}" for key in pods if placement[key] not in nodes]
     daemons = [one["spec"]["template"]["spec"] for one in by_kind.get("DaemonSet", {}).values()]
     for name, node in nodes.items():
-        specs = [spec for spec in daemons if _chooses(spec, labels[name])]
+        specs = [spec for spec in daemons if chooses(spec, labels[name])]
         specs += [pod["spec"] for key, pod in pods.items() if placement[key] == name]
         for resource, used in sum(map(requests, specs), Counter()).items():
             found += [f"{name} lacks {resource}"] * (used > amount(node["status"]["allocatable"].get(resource, 0)))
@@ -102,8 +102,8 @@ def violations(items, nodes, placement, *, afresh=True):
             domain = term["topologyKey"]
             return [one for one in matching(pod, term) if one != key and labels[placement[one]][domain] == here[domain]]
 
-        found += [f"{key} does not choose its node"] * (not _chooses(spec, here))
-        found += [f"{key} does not tolerate its node"] * (not _tolerates(spec, nodes[placement[key]]))
+        found += [f"{key} does not choose its node"] * (not chooses(spec, here))
+        found += [f"{key} does not tolerate its node"] * (not tolerates(spec, nodes[placement[key]]))
         for volume in spec.get("volumes", ()):
             claim = by_kind["PersistentVolumeClaim"][
                 f"{pod['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
@@ -111,7 +111,7 @@ def violations(items, nodes, placement, *, afresh=True):
             required = by_kind["PersistentVolume"][f"default/{claim['spec']['volumeName']}"]["spec"]["nodeAffinity"][
                 "required"
             ]
-            found += [f"{key} cannot reach its volume"] * (not _selects(required, here))
+            found += [f"{key} cannot reach its volume"] * (not selects(required, here))
         affinity = spec.get("affinity", {})
         found += [
             f"{key} is beside {one}" for t in affinity.get("podAntiAffinity", {}).get(REQUIRED, ()) for one in beside(t)
@@ -121,7 +121,7 @@ def violations(items, nodes, placement, *, afresh=True):
         ]
         for rule in spec.get("topologySpreadConstraints", ()) if afresh else ():
             honors = rule.get("nodeTaintsPolicy") == "Honor"
-            counted = [n for n in nodes if _chooses(spec, labels[n]) and (not honors or _tolerates(spec, nodes[n]))]
+            counted = [n for n in nodes if chooses(spec, labels[n]) and (not honors or tolerates(spec, nodes[n]))]
             counts = Counter(dict.fromkeys((labels[name][rule["topologyKey"]] for name in counted), 0))
             counts.update(labels[placement[one]][rule["topologyKey"]] for one in matching(pod, rule))
             is_skewed = max(counts.values()) - min(counts.values()) > rule["maxSkew"]

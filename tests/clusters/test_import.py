@@ -40,8 +40,8 @@ def test_workloads_keep_their_kind_across_a_rollout(tmp_path):
     rows = loaded(dump.without("ReplicaSet"), tmp_path).workloads.to_pylist()
     assert {row["name"]: (WorkloadKind(row["kind"]).name, row["n_pods"]) for row in rows} == {
         "kube-system/logs": ("DAEMON", 1),
-        "shop/web": ("SERVICE", 3),
-        "shop/web (StatefulSet)": ("SERVICE", 2),
+        "shop/web (Deployment)": ("SERVICE", 3),
+        "shop/web": ("SERVICE", 2),
         "shop/report": ("JOB", 1),
     }
 

@@ -197,7 +197,7 @@ def test_a_size_that_depends_on_the_order_of_arrival_comes_with_a_larger_one(tmp
     found = ksched.capacity(["BestFit"], dump.write(tmp_path), progress=False)
     answer = found.answers["BestFit"]
     assert answer.value == 6 < answer.in_any_order["apps"] <= 8
-    assert f"plan for {answer.in_any_order['apps']} in apps" in repr(found)
+    assert f"you may need {answer.in_any_order['apps']} in apps" in repr(found)
 
 
 def test_a_rollout_and_missing_replicas_are_named(tmp_path):

@@ -7,6 +7,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.experiments.given_policy import given_policy
+from ksched.features.consolidation.staying import RULES
 from ksched.framework import TieBreak
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Node, Pod
@@ -62,7 +63,7 @@ def test_a_replay_places_pods_as_the_scheduler_places_the_original_objects(tmp_p
 @pytest.mark.parametrize("seed", range(60))
 def test_the_search_places_pods_as_a_replay_does(tmp_path, seed):
     path, policy = random_dump(seed).write(tmp_path), POLICIES[seed % 3]
-    cluster = SizedCluster(ksched.load_trace(path), drain=False, max_pods=110)
+    cluster = SizedCluster(ksched.load_trace(path), drain=False, max_pods=110, release=RULES)
     nodes = [node for pool in cluster.pools for node in pool.nodes]
     packing = Packing(cluster, given_policy(policy).load().profiles[0], nodes, cluster.replicas, 1, TieBreak.NAME)
     assert packing.placement() == replayed(path, policy, **BY_NAME)
@@ -91,7 +92,13 @@ def test_every_size_is_valid_with_every_option(tmp_path, seed):
     found = ksched.capacity([policy], dump.write(tmp_path), drain=drain, survive=survive, progress=False)
     answer, pods = found.answers[policy], {key_of(pod): pod for pod in dump.every("Pod") if not is_daemon(pod)}
     nodes = list(map(Node.to_dict, answer.nodes))
-    assert violations(dump.items, nodes, answer.placement, afresh=not drain) == []
+    # Pods with volumes are drawn onto any node, and stay there if it breaks their constraints.
+    moved = {key for key, pod in pods.items() if answer.placement.get(key) != pod["spec"].get("nodeName")}
+    attaching = {answer.placement.get(key) for key in moved if "volumes" in pods[key]["spec"]}
+    as_recorded = [f"{key} " for key in pods.keys() - moved]
+    as_recorded += [f"{node.name} has too many volumes" for node in answer.nodes if node.name not in attaching]
+    problems = violations(dump.items, nodes, answer.placement, afresh=not drain)
+    assert [problem for problem in problems if drain or not problem.startswith(tuple(as_recorded))] == []
     assert pods.keys() - answer.placement.keys() == answer.unplaceable.keys()
     assert answer.value == (None if answer.unplaceable else len(nodes))
     assert sum(pool.lower_bound for pool in answer.pools.values()) <= answer.lower_bound <= len(nodes)

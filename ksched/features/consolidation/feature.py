@@ -8,11 +8,11 @@ from collections.abc import Iterable, Mapping, Sequence
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.features.consolidation.staying import StayRules
 from ksched.objects.daemons import belongs_to_node
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 from ksched.traces.kubernetes.recorded import is_cluster, workload_titles
-from ksched.traces.kubernetes.staying import StayRules
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pools import NodePools
 from ksched.traces.replay import snapshot_pods

@@ -153,7 +153,8 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     if not kept:
         raise InputError("holds no pods to replay: all have ended or are terminating", where=dump.where)
     _warn_of_parts(record, pods, nodes)
-    _warn_of_rollouts(record, objects, kept)
+    # Replicas on virtual nodes are not missing.
+    _warn_of_rollouts(record, objects, [obj for obj in objects if isinstance(obj, Pod) and not _reason_to_drop(obj)])
     suspended = sum(isinstance(found, Job) and bool(found.spec.suspend) for found in objects)
     drops["suspended Jobs, such as those that wait in Kueue: they have no pods"] = suspended
     if suspended:

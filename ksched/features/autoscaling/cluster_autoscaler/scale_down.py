@@ -76,7 +76,6 @@ TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
 """Key of the taint on a node that is being removed."""
 CANDIDATE = "DeletionCandidateOfClusterAutoscaler"
 """Key of the PreferNoSchedule taint on an unneeded node."""
-"""Node annotation that disables scale-down."""
 
 
 class Unneeded(NamedTuple):

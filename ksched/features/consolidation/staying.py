@@ -8,11 +8,18 @@ from typing import NamedTuple
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
+from ksched.features.consolidation.conflicts import conflicts
 from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.selectors import node_selector_matches
-from ksched.objects.protection import SAFE_TO_EVICT, blocking_volumes, is_replicated, protecting_annotation
+from ksched.objects.protection import (
+    DO_NOT_DISRUPT,
+    SAFE_TO_EVICT,
+    blocking_volumes,
+    is_replicated,
+    protecting_annotation,
+)
 from ksched.objects.resources import PODS
 from ksched.traces.kubernetes import vendor_labels
 from ksched.traces.kubernetes.machines import is_virtual
@@ -68,6 +75,9 @@ class StayRules:
         keep: Nodes and pools that stay.
         release: Nodes and pools to which no rule applies, and :data:`RULES` that apply to no node.
 
+    Attributes:
+        rejected: The keys of the running pods that the scheduler would reject on their nodes, even if released.
+
     Raises:
         InputError: A name is unknown.
     """
@@ -97,11 +107,17 @@ class StayRules:
         """Sets of nodes of which one has to stay."""
         self._daemon_requests: dict[str, Counter[str]] = defaultdict(Counter)
         self._runs_control_plane: set[str] = set()
+        self._protecting_daemons: dict[str, str] = {}
         self._read_daemons()
+        servers = [name for name in self._nodes if self._is_server(name)]
+        self._hosts[Reason(CONTROL_PLANE, "the last node of the control plane")] = servers
         system = [node.name for node in nodes if has_mark(node.metadata.labels, vendor_labels.SYSTEM_POOL)]
-        self._hosts[Reason(SYSTEM_POOL, "the last node of the system pools")] = system
+        self._hosts[Reason(SYSTEM_POOL, "the system pool, which cannot be empty")] = system
         self._reasons: dict[str, list[Reason]] = {}
+        self.rejected: set[str] = set()
         for name, reason in (*self._of_nodes(), *self._of_volumes(), *self._of_pods(), *self._of_dropped_fields()):
+            if reason.rule == UNEXPLAINED and reason.pod:
+                self.rejected.add(reason.pod)
             if self._applies(name, reason):
                 self._reasons.setdefault(name, []).append(reason)
 
@@ -117,8 +133,8 @@ class StayRules:
         for reason, hosts in sorted(self._hosts.items(), key=lambda item: len(item[1])):
             usable = [name for name in hosts if not is_cordoned(self._nodes[name])] or hosts
             if all(name in order and name not in reasons for name in usable):
-                # No cloud lets a cluster do without a system pool, so that cannot be released.
-                candidates = [name for name in usable if reason.rule == SYSTEM_POOL or self._applies(name, reason)]
+                # No cluster can do without its control plane or system pool, so these cannot be released.
+                candidates = [name for name in usable if reason.rule != DAEMON_SET or self._applies(name, reason)]
                 if candidates:
                     reasons[min(candidates, key=order.__getitem__)] = reason
         return reasons
@@ -151,24 +167,33 @@ class StayRules:
             for name in hosts:
                 self._daemon_requests[name].update(requests)
             recorded = origins_of(self._trace).metadata(daemon.row)
+            key = f"{daemon.daemon_set.namespace}/{recorded.get('variantOf', daemon.daemon_set.name)}"
+            # Karpenter respects its annotation on these pods too; cluster-autoscaler does not.
+            if template.metadata.annotations.get(DO_NOT_DISRUPT) == "true":
+                self._protecting_daemons |= dict.fromkeys(hosts, key)
             if not recorded.get("static"):
-                key = f"{daemon.daemon_set.namespace}/{recorded.get('variantOf', daemon.daemon_set.name)}"
-                self._hosts[Reason(DAEMON_SET, f"the last host of DaemonSet {key}")] += hosts
+                self._hosts[Reason(DAEMON_SET, f"DaemonSet {key}, which needs a host")] += hosts
             elif has_mark(template.metadata.labels, vendor_labels.CONTROL_PLANE_PODS):
                 self._runs_control_plane.update(hosts)
 
+    def _is_server(self, name: str) -> bool:
+        labels = self._nodes[name].metadata.labels
+        return has_mark(labels, vendor_labels.CONTROL_PLANE) or name in self._runs_control_plane
+
     def _of_nodes(self) -> Iterator[tuple[str, Reason]]:
         for name, node in self._nodes.items():
-            if has_mark(node.metadata.labels, vendor_labels.CONTROL_PLANE) or name in self._runs_control_plane:
+            if self._is_server(name):
                 yield name, Reason(CONTROL_PLANE, "the control plane")
             if name in self._kept:
                 yield name, Reason(KEPT, "your choice to keep it")
             if is_virtual(node):
                 yield name, Reason(VIRTUAL, "a virtual node, which is no machine")
             if has_mark(node.metadata.labels, vendor_labels.SYSTEM_POOL) and not is_cordoned(node):
-                yield name, Reason(SYSTEM_POOL, "a system pool")
+                yield name, Reason(SYSTEM_POOL, "the system pool")
             if annotation := protecting_annotation(node):
                 yield name, Reason(PROTECTED, f"the node's annotation {annotation}")
+            if daemon := self._protecting_daemons.get(name):
+                yield name, Reason(PROTECTED, f"the annotation do-not-disrupt: true of the pods of {daemon}")
 
     def _of_volumes(self) -> Iterator[tuple[str, Reason]]:
         holders: defaultdict[tuple[str, str | None], set[str]] = defaultdict(set)
@@ -227,6 +252,8 @@ class StayRules:
             for resource in used - Counter(allocatable_amounts(node.status)):
                 users = (pod for pod in pods if requests[id(pod.spec)].get(resource))
                 yield from ((name, _unexplained(pod, f"finds too little {resource}")) for pod in users)
+        for name, pod, conflict in conflicts(self._nodes, self._pods, recorded_objects(self._trace)):
+            yield name, _unexplained(pod, conflict)
 
     def _of_dropped_fields(self) -> Iterator[tuple[str, Reason]]:
         """Keep the whole pool of a pod whose constraint was dropped: its size is unknown."""

@@ -1,0 +1,127 @@
+"""Make one policy's plan: repeat the search for sizes whenever it shows that some node or pod has to stay."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from ksched.features.consolidation.staying import Reason
+from ksched.sizing.cluster import IMMOVABLE, SizedCluster
+from ksched.sizing.limits import obstacle
+from ksched.sizing.packing import Pending
+from ksched.sizing.pool_search import NoSize, Pack, PoolSearch, PoolSizes
+
+
+class PoolPlan(NamedTuple):
+    """The last search of a plan, and what was decided before it.
+
+    Attributes:
+        reasons: Why each node stays that the search could not remove.
+        unplaceable: The replicas that find no node at any size. The others are sized without them.
+        unsaved: Those that find none after some loss, at any size.
+        afresh: The size that scheduling all pods by age takes, if pods were left in place to avoid new nodes.
+    """
+
+    sized: PoolSizes
+    reasons: dict[str, Reason]
+    unplaceable: list[Pending]
+    unsaved: list[Pending]
+    afresh: int | None = None
+
+
+class PoolPlanner:
+    """Decides which nodes and replicas a :class:`PoolSearch` may move. It changes that state of ``cluster``."""
+
+    def __init__(
+        self,
+        cluster: SizedCluster,
+        pack: Pack,
+        seeds: Sequence[int],
+        survive: str | None,
+        progress: Callable[[str], object],
+    ) -> None:
+        self._cluster = cluster
+        self._pack = pack
+        self._seeds = seeds
+        self._survive = survive
+        self._progress = progress
+        self._unplaceable: dict[str, Pending] = {}
+        self._unsaved: dict[str, Pending] = {}
+        self._hard_to_drain: set[str] = set()
+
+    def run(self) -> PoolPlan:
+        """Make the plan. A cluster is not told to grow for pods that it runs today."""
+        cluster = self._cluster
+        cluster.reset()
+        if cluster.drain:
+            running = [replica for replica in cluster.replicas if replica.node is not None]
+            today = self._pack(list(cluster.present.values()), running, self._seeds[0])
+            self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")}
+        plan = self._plan()
+        residents = self._residents_of_grown_groups(plan.sized)
+        if self._survive or residents <= cluster.settled:
+            return plan
+        cluster.settled |= residents
+        in_place = self._plan()
+        if self._added(in_place) < self._added(plan) and in_place.unplaceable == plan.unplaceable:
+            return in_place._replace(afresh=len(plan.sized.nodes))
+        return plan
+
+    def _residents_of_grown_groups(self, sized: PoolSizes) -> set[str]:
+        pools = self._cluster.pools
+        grown = [group for group in sized.groups if any(sized.sizes[number] > pools[number].usable for number in group)]
+        nodes = [node for group in grown for number in group for node in pools[number].nodes]
+        return {replica.pod.uid for node in nodes for replica in self._cluster.residents[node.name]}
+
+    def _added(self, plan: PoolPlan) -> int:
+        return sum(node.name not in self._cluster.present for node in plan.sized.nodes)
+
+    def _plan(self) -> PoolPlan:
+        """Search until some size is enough and leaves every DaemonSet a host."""
+        cluster = self._cluster
+        while True:
+            try:
+                sized = self._search()
+            except NoSize as error:
+                if not self._leave_in_place(error.pending):
+                    self._set_aside(error.pending)
+                continue
+            reasons = cluster.rules.reasons(cluster.leaving(sized.nodes))
+            if reasons.keys() <= cluster.reasons.keys():
+                unplaceable = list(self._unplaceable.values())
+                return PoolPlan(sized, dict(cluster.reasons), unplaceable, list(self._unsaved.values()))
+            cluster.reasons = reasons | cluster.reasons
+
+    def _search(self) -> PoolSizes:
+        cluster = self._cluster
+        cluster.order_nodes(self._hard_to_drain)
+        replicas = [replica for replica in cluster.replicas if replica.pod.uid not in self._unplaceable]
+        unsaved = [pending.replica for pending in self._unsaved.values()]
+        return PoolSearch(cluster, replicas, unsaved, self._pack, self._seeds, self._survive, self._progress).run()
+
+    def _leave_in_place(self, hopeless: Sequence[Pending]) -> bool:
+        """Use the recorded nodes of replicas that find none at any size. Return whether any of them has one.
+
+        At first their workloads only start from where they run, and may still move. A node has to stay if its
+        replica finds no other even then.
+        """
+        cluster = self._cluster
+        running = [pending for pending in hopeless if pending.loss is None and pending.replica.node is not None]
+        # Which of a workload's replicas is left over is only a matter of their order.
+        workloads = {pending.replica.workload for pending in running if pending.replica.pools}
+        siblings = {replica.pod.uid for replica in cluster.replicas if replica.workload in workloads and replica.node}
+        if not siblings <= cluster.settled:
+            cluster.settled |= siblings
+            return True
+        for pending in running:
+            text = f"pod {pending.replica.pod.key}, which would find no node ({obstacle([pending])})"
+            cluster.reasons.setdefault(pending.replica.node or "", Reason(IMMOVABLE, text))
+            cluster.settled.add(pending.replica.pod.uid)
+        return bool(running)
+
+    def _set_aside(self, hopeless: Sequence[Pending]) -> None:
+        for pending in hopeless:
+            if pending.loss is None:
+                self._unplaceable[pending.replica.pod.uid] = pending
+            else:
+                self._unsaved[pending.replica.pod.uid] = pending

@@ -1,0 +1,143 @@
+"""kubectl carries out the script of a plan on a real control plane, and every replica runs afterwards."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from contextlib import suppress
+
+import pytest
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.conformance.control_plane import CONTROLLERS, PROGRAMS, ControlPlane
+from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, spread
+from tests.clusters.plan_checker import read_rows
+from tests.clusters.running_dumps import DO_NOT_DISRUPT, ROLES, SCRATCH
+from tests.clusters.test_real_scheduler import APPS, PODS, command, workload
+
+NODES = "/api/v1/nodes"
+BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+DEVICES = "/apis/resource.k8s.io/v1"
+MERGE = "application/merge-patch+json"
+RUNNING = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+
+
+class Cluster:
+    """A control plane whose kubelets are played by :meth:`wait`."""
+
+    def __init__(self, plane):
+        self.plane = plane
+        self.replicas = 0
+        plane.request("POST", f"{APPS}/daemonsets", workload("logs", {"containers": [container()]}))
+
+    def items(self, path):
+        return self.plane.request("GET", path)["items"]
+
+    def pool(self, name, count, zones="a", labels=None):
+        names = [f"{name}-{number}" for number in range(count)]
+        for number, node in enumerate(names):
+            own = {ZONE: zones[number % len(zones)], "pool": name, **(labels or {})}
+            self.plane.add_node(node, {"cpu": "4", "memory": "16Gi"}, own)
+        return names
+
+    def deploy(self, name, replicas, cpu, annotations=None, **spec):
+        """Start a Deployment whose budget allows one eviction at a time."""
+        body = workload(name, {"containers": [container(cpu)], **spec}, replicas=replicas)
+        body["spec"]["template"]["metadata"]["annotations"] = annotations
+        self.plane.request("POST", f"{APPS}/deployments", body)
+        budget = {"selector": body["spec"]["selector"], "maxUnavailable": 1}
+        self.plane.request("POST", BUDGETS, {"metadata": {"name": name}, "spec": budget})
+        self.replicas += replicas
+        self.wait(self.is_healthy)
+
+    def is_healthy(self):
+        nodes = {node["metadata"]["name"] for node in self.items(NODES)}
+        pods = [pod for pod in self.items(PODS) if pod["spec"].get("nodeName") in nodes]
+        running = sum(pod["status"]["phase"] == "Running" for pod in pods)
+        has_budgets = all(budget["status"]["disruptionsAllowed"] for budget in self.items(BUDGETS))
+        return has_budgets and running == self.replicas + len(nodes)
+
+    def wait(self, is_done):
+        deadline = time.monotonic() + 180
+        while not is_done():
+            pods = self.items(PODS)
+            assert time.monotonic() < deadline, [pod["status"] for pod in pods if "nodeName" not in pod["spec"]]
+            for pod in pods:
+                path = f"{PODS}/{pod['metadata']['name']}"
+                with suppress(ApiError):  # the pod may be gone by now
+                    if "deletionTimestamp" in pod["metadata"]:
+                        self.plane.request("DELETE", f"{path}?gracePeriodSeconds=0")
+                    elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
+                        self.plane.request("PATCH", f"{path}/status", RUNNING, MERGE)
+            time.sleep(0.4)
+
+
+def services_in_zones(cluster):
+    cluster.pool("apps", 9, "abc")
+    cluster.deploy("db", 3, 1500, **spread("db"))
+    cluster.deploy("redis", 4, 500, **apart("redis"))
+    cluster.deploy("web", 12, 400)
+
+
+def pool_migration(cluster):
+    old = cluster.pool("old", 2)
+    cluster.deploy("web", 4, 1500)
+    cluster.pool("new", 4)
+    for name in old:
+        cluster.plane.request("PATCH", f"{NODES}/{name}", {"spec": {"unschedulable": True}}, MERGE)
+
+
+def protected_pods(cluster):
+    cluster.pool("apps", 5)
+    cluster.deploy("train", 1, 500, {DO_NOT_DISRUPT: "true"})
+    cluster.deploy("cache", 5, 500, volumes=SCRATCH)
+    cluster.pool("server", 1, labels={ROLES[0]: "true"})
+
+
+def spread_over_hosts(cluster):
+    """Each replacement waits until the drained node is deleted."""
+    cluster.pool("apps", 5)
+    cluster.deploy("web", 5, 500, **spread("web", HOST))
+
+
+def device_claims(cluster):
+    dump = Dump()
+    dump.devices(cluster.pool("gpu", 5))
+    dump.claiming("llm", [None], 4)
+    paths = {"DeviceClass": "deviceclasses", "ResourceSlice": "resourceslices"}
+    paths["ResourceClaimTemplate"] = "namespaces/default/resourceclaimtemplates"
+    for kind, path in paths.items():
+        for item in dump.every(kind):
+            body = {"metadata": {"name": item["metadata"]["name"]}, "spec": item["spec"]}
+            cluster.plane.request("POST", f"{DEVICES}/{path}", body)
+    cluster.deploy("llm", 6, 500, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "llm"}])
+
+
+@pytest.mark.release
+@pytest.mark.needs("kubectl", *PROGRAMS)
+@pytest.mark.parametrize(
+    ("build", "most"),
+    [(services_in_zones, 6), (pool_migration, 2), (protected_pods, 2), (spread_over_hosts, 2), (device_claims, 3)],
+)
+def test_kubectl_carries_out_the_plan(tmp_path, build, most):
+    with ControlPlane(tmp_path / "plane") as plane:
+        plane.start_scheduler()
+        plane.start_controller_manager([*CONTROLLERS, "daemonset"])
+        cluster = Cluster(plane)
+        build(cluster)
+        cluster.wait(cluster.is_healthy)
+        command("snapshot", "-o", tmp_path / "cluster.json", "--kubeconfig", plane.kubeconfig)
+        print(command("capacity", tmp_path / "cluster.json", "--drain", "--release", "scratch-data", "-o", tmp_path))
+        kept = {row["node"] for row in read_rows(tmp_path / "nodes.csv") if row["action"] == "keep"}
+        assert len(kept) <= most
+
+        environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "KUBECONFIG": str(plane.kubeconfig)}
+        with subprocess.Popen(["sh", tmp_path / "drain.sh"], env=environment) as script:
+            try:
+                cluster.wait(lambda: script.poll() is not None)
+            finally:
+                script.kill()
+        assert script.returncode == 0
+        assert {node["metadata"]["name"] for node in cluster.items(NODES)} == kept
+        cluster.wait(cluster.is_healthy)
