@@ -51,7 +51,7 @@ def test_a_snapshot_of_kubectl_keeps_where_pods_may_run_and_says_what_is_missing
     assert trace.manifest.replay_mode == "snapshot"
     assert list(trace.manifest.drops.items()) == [(Mentions("pods", "ended"), 1)]
     assert any("survivors" in change for change in trace.manifest.changes)
-    spec = shapes_of(trace).spec(int(shapes_of(trace).code[0]))
+    spec = shapes_of(trace).spec(int(shapes_of(trace).code[1]))  # pods of equal age are ordered by name
     assert spec.node_selector == {"disk": "ssd"}
     assert [toleration.key for toleration in spec.tolerations] == ["gpu"]
     (node,) = cluster_nodes(trace)
