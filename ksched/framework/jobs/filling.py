@@ -38,6 +38,9 @@ def fill_free_capacity(plan: PlanState, rows: IntArray, count: int | None) -> li
     if not len(fits) or not fits.item(fits.argmax()):
         return []
     rows = rows[fits[rows]]
+    if len(rows) > 1 and count != 1:
+        # Skipping a job after a start relies on a guess. That must not depend on which shapes happen to be counted.
+        rows = rows[room.totals(shapes[rows]) >= needed[rows]]
     started: dict[int, None] = {}
     while len(rows) and len(started) != count:
         row = rows.item(0)
