@@ -54,7 +54,10 @@ class JobOrder:
         plan.only_starts += is_shipped(self) and not (self._args.preempt or self.order_changes)
         if np.count_nonzero(plan.waiting):
             ranks = self._job_ranks(plan, jobs)
-            self._fill(plan, np.lexsort((~jobs.running, ranks, -jobs.priority)))
+            wins_ties = jobs.running
+            if not self._args.preempt and plan.preempts_by_priority:
+                wins_ties = wins_ties & plan.waiting  # a job may grow first, but a victim queues behind older ones
+            self._fill(plan, np.lexsort((~wins_ties, ranks, -jobs.priority)))
             self._wake_when_outranked(plan, jobs, ranks)
 
     def _wake_when_outranked(self, plan: JobPlan, jobs: JobTable, ranks: FloatArray) -> None:

@@ -11,7 +11,7 @@ from .scenarios import CHOICES, DISCIPLINES, draw_features, draw_scenario
 
 pytestmark = pytest.mark.slow
 
-SEEDS = [*range(9), 13, 106, 362, 10748]
+SEEDS = [*range(9), 13, 106, 362, 10748, 20962]
 PLAN = "ksched.framework.JobPlan"
 BOOKINGS = "ksched_plugins.backfilling.bookings.Bookings"
 
