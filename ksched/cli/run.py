@@ -118,7 +118,7 @@ def run(
 
 
 def compare(
-    sources: Annotated[
+    experiment: Annotated[
         list[Path],
         typer.Argument(
             metavar="EXPERIMENT...",
@@ -149,8 +149,8 @@ def compare(
     from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws)
-    experiment = _one_path(sources, output, dry_run=dry_run)
-    plan_study = partial(_plan, experiment, only, data, yes)
+    path = _one_path(experiment, output, dry_run=dry_run)
+    plan_study = partial(_plan, path, only, data, yes)
     plan = plan_study(study)
     known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
@@ -160,7 +160,7 @@ def compare(
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
-    is_trace = not is_experiment_file(experiment)
+    is_trace = not is_experiment_file(path)
     pilot = partial(_run_pilot, study, plan_study) if is_trace and not only else None
     sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:

@@ -33,7 +33,7 @@ NODES = "nodes."
 
 @app.command("import")
 def import_trace(
-    sources: Annotated[
+    jobs: Annotated[
         list[Path],
         typer.Argument(
             metavar="JOBS...",
@@ -83,17 +83,17 @@ def import_trace(
     from ksched.traces import from_jobs, write_trace
     from ksched.traces.known_files import dump_paths
 
-    if dump_paths(sources):
+    if dump_paths(jobs):
         if any((nodes, column, unit, time_format, timezone, decimal, gangs, total, drop_faulty)) or preempt is not None:
             hint = "a job table is one file; to change a trace, use ksched traces edit"
-            raise InputError("a cluster dump takes only --output, --name and --force", where=str(sources[0]), hint=hint)
-        _import_dump(sources, output, name, force=force)
+            raise InputError("a cluster dump takes only --output, --name and --force", where=str(jobs[0]), hint=hint)
+        _import_dump(jobs, output, name, force=force)
         return
-    (jobs,) = sources
+    (table,) = jobs
     columns, node_columns = _pairs("--column", column)
     units, node_units = _pairs("--unit", unit)
     trace = from_jobs(
-        jobs,
+        table,
         nodes,
         name=name,
         columns=columns,
@@ -109,7 +109,7 @@ def import_trace(
         drop_faulty=drop_faulty,
     )
     folder = output or Path(trace.name)
-    if output is None and folder.resolve() == jobs.resolve():  # logs often have no suffix
+    if output is None and folder.resolve() == table.resolve():  # logs often have no suffix
         folder = Path(f"{trace.name}-trace")
     manifest = write_trace(trace, folder, force=force)
     print_import_notes(manifest)
