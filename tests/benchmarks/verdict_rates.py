@@ -13,6 +13,8 @@ import numpy as np
 import pandas as pd
 
 import ksched
+from ksched.report.analysis.collection import sum_by_period
+from ksched.report.analysis.estimates import has_few_incidents, has_opposite_draws
 from ksched.report.statistics.trace_bootstrap import trace_change
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import BLOCKS
@@ -69,14 +71,19 @@ def pool(jobs, load):
 def false_verdicts(jobs, load, random, *, by_hour, draws):
     """Flip a coin for each job or hour, and test heads first against tails first. Yield a row per method and metric.
 
-    `draws` maps "days" or "users" to the numbers of draws to test with. A report's objections are left out, so it has
-    at most these verdicts.
+    `draws` maps "days" or "users" to the numbers of draws to test with. Nothing is yielded if the policies tie on
+    the trace itself: such samples cannot get a verdict, and would only dilute the rate.
     """
     owners = pd.factorize(jobs["submit"] // 3600)[0] if by_hour else np.arange(len(jobs))
     jobs = jobs.assign(queue=random.choice(["heads", "tails"], len(jobs))[owners])
     nodes = pool(jobs, load)
     trace = ksched.traces.from_jobs(jobs, nodes)
     tables = [job_table(trace)]
+    own_replays = [by_draw.get_group(0) for by_draw in _replay_in_turn(tables, nodes)]
+    if np.isclose(*(replay["wait_s"].mean() for replay in own_replays)):
+        return
+    last_arrival = own_replays[0]["t_submit_us"].max()
+    is_sparse = has_few_incidents(*(sum_by_period(replay, 0, last_arrival) for replay in own_replays))
     first_draw = {}
     for unit, counts in draws.items():
         if unit == "days" or jobs["user"].nunique() >= BLOCKS:
@@ -91,7 +98,8 @@ def false_verdicts(jobs, load, random, *, by_hour, draws):
                 drawn = slice(first, first + count)
                 change = trace_change((heads[0], tails[0]), heads[drawn], tails[drawn])
                 row = {"draws": f"{count} of {unit}", "metric": metric, "jobs": len(jobs)}
-                yield row | {"differs": heads[0] != tails[0], "verdict": change.p < 0.05}
+                has_objection = is_sparse or has_opposite_draws(change, heads[drawn], tails[drawn])
+                yield row | {"significant": change.p < 0.05, "verdict": change.p < 0.05 and not has_objection}
 
 
 def _replay_in_turn(tables, nodes):
@@ -114,14 +122,17 @@ def errors(samples=216):
         random = np.random.default_rng(sample)
         log = logs[sample % 3]
         size = (40, 160)[sample // 12 % 2]
-        first = random.integers(len(log) - size)
         options = {"by_hour": sample // 6 % 2, "draws": {"days": (6, 12, 48), "users": (12,)}}
-        rows += false_verdicts(log[first : first + size], LOADS[sample // 3 % 2], random, **options)
+        tests = []
+        while not tests:
+            first = random.integers(len(log) - size)
+            tests = list(false_verdicts(log[first : first + size], LOADS[sample // 3 % 2], random, **options))
+        rows += tests
         print(f"sample {sample + 1} of {samples}", file=sys.stderr)
     table = pd.DataFrame(rows)
-    print(f"The policies differ in {table.groupby('metric')['differs'].mean().max():.0%} of the samples.")
-    for index in (["draws"], ["draws", "jobs"]):
-        shares = 100 * table.pivot_table("verdict", index, "metric", sort=False)
+    for outcome, index in (("significant", ["draws"]), ("verdict", ["draws"]), ("verdict", ["draws", "jobs"])):
+        shares = 100 * table.pivot_table(outcome, index, "metric", sort=False)
+        print(outcome, "(%)")
         print(shares.assign(samples=table.groupby(index).size() // len(METRICS)).round(1).to_string())
 
 

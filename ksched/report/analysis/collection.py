@@ -145,9 +145,9 @@ def _collect_pair(
         _collect_common(collected, key, tables, reference, baseline, known)
 
 
-def _times_by_period(tables: RunTables) -> Floats:
-    jobs = tables.job_records[["t_submit_us", "wait_s", "jct_s"]].astype("float64").fillna(0.0)
-    begin, end = tables.interval_us
+def sum_by_period(jobs: pd.DataFrame, begin: int, end: int) -> Floats:
+    """Sum the waits, and the completion times, of the jobs that arrive in each equal part of an interval."""
+    jobs = jobs[["t_submit_us", "wait_s", "jct_s"]].astype("float64").fillna(0.0)
     arrivals = jobs["t_submit_us"].clip(begin, end)
     totals = [np.histogram(arrivals, _PERIODS, (begin, end), weights=jobs[name])[0] for name in ("wait_s", "jct_s")]
     return np.array(totals)

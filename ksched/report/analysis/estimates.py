@@ -189,10 +189,16 @@ def trace_objection(
     own, other = (times_by_period.get((workload, side)) for side in sides)
     if own is None or other is None or not unmeasured.is_job_time(metric):
         return ""
-    # If all waiting comes from two incidents, most draws repeat their ratio exactly, and the spread hides how few
-    # they are. They must be as many as a sign test needs.
+    return FEW_INCIDENTS if has_few_incidents(own, other) else ""
+
+
+def has_few_incidents(own: Floats, other: Floats) -> bool:
+    """Return whether two policies' times differ in fewer periods than a sign test needs.
+
+    If all waiting comes from two incidents, most draws repeat their ratio exactly, so their spread is too small.
+    """
     incidents = (~np.isclose(own, other, rtol=1e-12)).any(axis=0).sum()
-    return FEW_INCIDENTS if 0 < incidents < fewest_replicates() else ""
+    return bool(0 < incidents < fewest_replicates())
 
 
 def _exact(value: float, baseline: float) -> Estimate:

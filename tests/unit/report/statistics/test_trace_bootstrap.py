@@ -63,7 +63,7 @@ def test_coin_flips_rarely_get_a_verdict():
         random = np.random.default_rng(seed)
         rows += false_verdicts(heavy_tailed_jobs(40, random), 0.95, random, by_hour=seed % 2, draws={"days": (12,)})
     table = pd.DataFrame(rows)
-    assert table["differs"].mean() > 0.7
+    assert (table["metric"] == "mean wait").sum() >= 10
     assert table["verdict"].mean() <= 0.07
 
 
