@@ -185,31 +185,42 @@ class Framework(BindingCycle):
             cycle.failure = Failure(evaluation, None, None)
             return self._rejected_everywhere(decision, outcome.status)
         is_checked = self._check is not None and self._check.is_due()
-        is_nominated, scored = bool(pod.nominated_node), None
+        is_nominated = bool(pod.nominated_node)
+
+        # If all nodes are candidates on equal terms, cached totals can give the answer.
         if self._searches_all and not (is_checked or is_nominated or outcome.narrowing or self.nominator.concerns(pod)):
-            found = evaluation.search(needs_scores=self.explains)
-            if found is not None:
-                return self._conclude(decision, evaluation, found, top)
+            best = evaluation.search(needs_scores=self.explains)
+            if best is not None:
+                return self._conclude(decision, evaluation, best, top)
+
+        scored_rows = None
         try:
+            # As upstream, a nominated node that fits is taken without a look at the others.
             nominated = self.filter_nominated_node(evaluation) if is_nominated else None
             if nominated is not None and nominated.count:
                 filtered = nominated
+            elif self.plan is not None:
+                filtered = self.plan.search(evaluation)
             else:
-                filtered = self.search(evaluation) if self.plan is None else self.plan.search(evaluation)
-            if (error := self.verdicts.error(filtered.nodes_by_verdict)) is not None:
-                text = f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}'
-                return self._rejected_everywhere(decision, Status.error(text).by(error.plugin))
+                filtered = self.search(evaluation)
+            failure = self.verdicts.error(filtered.nodes_by_verdict)
+            if failure is not None:
+                text = f'running "{failure.plugin}" filter plugin: {", ".join(failure.reasons)}'
+                return self._rejected_everywhere(decision, Status.error(text).by(failure.plugin))
             if filtered.count:
-                self._choose(decision, scored := self._score(evaluation, filtered), cycle, top)
+                scored = self._score(evaluation, filtered)
+                self._choose(decision, scored, cycle, top)
+                scored_rows = scored.rows
         except ExtenderError as error:
             return self._rejected_everywhere(decision, Status.error(str(error)))
         if is_checked and self._check is not None and filtered.rows is None:
-            self._check.check(evaluation, None if scored is None else scored.rows)
+            self._check.check(evaluation, scored_rows)
+
         counts = filtered.nodes_by_verdict
-        own = None if nominated is None else nominated.rows
-        if nominated is not None and own is not None and filtered.rows is not None and own[0] not in filtered.rows:
-            # The nominated node was evaluated although PreFilter excluded it.
-            counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
+        if nominated is not None and nominated.rows is not None and filtered.rows is not None:
+            is_excluded = nominated.rows[0] not in filtered.rows
+            if is_excluded:  # by PreFilter, but it was evaluated
+                counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
         decision.evaluated = sum(counts.values())
         decision.feasible = filtered.count
         decision.tally = Tally(self.verdicts, counts)

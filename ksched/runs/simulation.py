@@ -173,38 +173,45 @@ class Simulation:
     def _build(
         self, spec: RunSpec, progress: Progress, kernel: Kernel | None, setup: Setup, direct: bool, takes_samples: bool
     ) -> None:
-        self._trace = trace = setup.trace()
-        options, configuration = spec.config["replay"], setup.scheduler
-        assert configuration is not None
-        self.cluster = cluster = (DirectCluster if direct else AssembledCluster)(setup, kernel)
+        self._trace = setup.trace()
+        options = spec.config["replay"]
+        assert setup.scheduler is not None
+        cluster_type = DirectCluster if direct else AssembledCluster
+        self.cluster = cluster = cluster_type(setup, kernel)
         if spec.plugin_hashes:
-            _check_unchanged(spec, trace, configuration.source_hashes() | source_hashes(setup, cluster.features))
+            hashes = setup.scheduler.source_hashes() | source_hashes(setup, cluster.features)
+            _check_unchanged(spec, self._trace, hashes)
         self.scheduler: Scheduler = cluster.scheduler
-        expected, table = expected_pods(trace), self.scheduler.cache.table
+
+        expected = expected_pods(self._trace)
+        frameworks = [framework for scheduler in cluster.schedulers for framework in scheduler.frameworks.values()]
         self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
         for scheduler in cluster.schedulers:
             scheduler.objects.plugin_values = self._plugin_values
-            for framework in scheduler.frameworks.values():
-                framework.expect(expected)
+        for framework in frameworks:
+            framework.expect(expected)
+
+        # The recorder comes before the cluster's objects, so that it sees the first nodes arrive.
+        table = self.scheduler.cache.table
         probes = {name: PROBES[name](table, expected) for name in spec.config["probes"]}
         model = setup.options.scheduler
         is_unlimited = setup.is_timed and not model.rate_limit and spec.external is None
-        requests = RequestRate(configuration.rate_limit if is_unlimited else None, model.instances)
+        ignored_limit = setup.scheduler.rate_limit if is_unlimited else None
         self.recorder = Recorder(
             cluster,
             table,
-            shapes(trace),
+            shapes(self._trace),
             probes,
             spec.folder,
             decisions=options.get("decisions", "all"),
-            requests=requests,
+            requests=RequestRate(ignored_limit, model.instances),
             takes_samples=takes_samples,
         )
         if setup.is_timed:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
-            for scheduler in cluster.schedulers:
-                for framework in scheduler.frameworks.values():
-                    framework.pods.head_start_s = self.recorder.ledger.head_start_s
+            for framework in frameworks:
+                framework.pods.head_start_s = self.recorder.ledger.head_start_s
+
         client = cluster.api.client("trace")
         source = cluster.populate(setup_source(setup, direct=direct), client)
         for feature in cluster.features:

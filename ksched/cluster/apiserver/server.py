@@ -241,8 +241,8 @@ class ApiServer:
             elif response.succeeded and response.current is not None:
                 then(response.current.value, None)
             else:
-                there = response.current.value if response.current is not None else None
-                leaving = there is not None and there.metadata.deletion_timestamp is not None
+                existing = response.current.value if response.current is not None else None
+                leaving = existing is not None and existing.metadata.deletion_timestamp is not None
                 then(None, errors.already_exists(resource.name, name, being_deleted=leaving))
 
         def put(refusal: ApiError | None) -> None:

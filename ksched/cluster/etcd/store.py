@@ -147,11 +147,13 @@ class Store:
             raise errors.empty_key()
         history = self._history.get(key)
         current = history[-1] if history is not None and history[-1].version else None
-        if (current.mod_revision if current is not None else 0) != expected:
+        mod_revision = current.mod_revision if current is not None else 0
+        if mod_revision != expected:
             return IfResponse(self.revision, False, current)
         kv = self._put(key, value, 0, size, current, history)
         kvs = (kv,)
-        self.revision = revision = self.revision + 1
+        self.revision += 1
+        revision = self.revision  # a watcher may write again before the response is made
         self._log.append(kvs)
         self._watches.tell(key, revision, kvs, self._before)
         return IfResponse(revision, True, kv)

@@ -57,7 +57,11 @@ class BindingCycles:
 
     def begin(self) -> None:
         """Begin the binding cycles that are due at this instant."""
-        (decided, self._decided), (attempts, self._due) = (self._decided, []), (self._due, [])
+        # Take both lists first: what a binding adds to them belongs to the next call.
+        decided = self._decided
+        attempts = self._due
+        self._decided = []
+        self._due = []
         for pod, node, added in decided:
             self._scheduler.cluster.bind(pod, node, added, lambda result, error: None)
         for attempt in attempts:

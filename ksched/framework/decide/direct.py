@@ -82,9 +82,10 @@ class DirectChoice:
         entry = self.entry(pod)
         if entry is None or (self._check is not None and not self._check.lets_pass()):
             return None
-        tied, calls = self._cache.best_rows(entry, needs_scores=False), entry.uncached
+        tied = self._cache.best_rows(entry, needs_scores=False)
         if tied is None or not len(tied):
             return None
+        calls = entry.uncached
         if calls is not None and calls.calls_scores and not self._is_first_fit:
             tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
         if len(tied) == 1:
@@ -92,7 +93,9 @@ class DirectChoice:
         if self._by_name or self._is_first_fit:
             return int(tied[self._table.name_ranks()[tied].argmin()])
         draw = None if pod.earlier_attempts else pod.first_tie_break
-        return int(tied[(draw or new_cycle(self._framework, pod).tie_break()) % len(tied)])
+        if not draw:  # only the draw of a first attempt is made in advance
+            draw = new_cycle(self._framework, pod).tie_break()
+        return int(tied[draw % len(tied)])
 
     def _best_with_scores(self, entry: SignatureEntry, pod: PodView, cycle: Cycle) -> IntArray:
         """Return the rows with the highest total, including the scores that are not cached."""

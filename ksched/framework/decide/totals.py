@@ -119,7 +119,8 @@ class StateTotals:
         usage = self._usage
         if usage.position == self._position:
             return
-        rows, self._position = usage.touched(self._position), usage.position
+        rows = usage.touched(self._position)
+        self._position = usage.position
         if not isinstance(rows, list):
             self._streak = 0
             self._filter_many(self.rows if rows is None else rows)
@@ -127,11 +128,12 @@ class StateTotals:
         self._streak = self._streak + 1 if len(rows) == 1 else 0
         if not isinstance(self._tied, list):
             self._tied = self._tied.tolist()
-        if missing := self._recall(rows):
+        # Nodes in a state that has been seen before need no plugin call.
+        missing = self._recall(rows)
+        if missing:
             verdicts = self._dynamic_verdicts(missing).tolist()
-            self._remember(
-                map(self._state_of, missing), [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts]
-            )
+            results = [(verdict, REJECTED if verdict else UNSCORED) for verdict in verdicts]
+            self._remember(map(self._state_of, missing), results)
             self._recall(missing)
 
     def _recall(self, rows: list[int]) -> list[int]:

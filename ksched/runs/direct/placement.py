@@ -29,9 +29,11 @@ from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
+from ksched.tables.arrays import Int64Array
 
 _NO_ANNOTATIONS: dict[str, str] = {}
-_SUBMISSION, _NODE = attrgetter("submission"), attrgetter("node_name")
+_SUBMISSION = attrgetter("submission")
+_NODE = attrgetter("node_name")
 
 _Placed = list[tuple[PodRow, str, dict[str, str]]]
 """Pods with their nodes and the annotations that binding adds."""
@@ -52,11 +54,16 @@ class Placement(Dispatcher):
     """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
     def __init__(self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, rows: RowOwner) -> None:
-        self._kernel, self._scheduler, self._recorder, self._rows = kernel, scheduler, recorder, rows
-        self._table, self._events = scheduler.cache.table, scheduler.events
+        self._kernel = kernel
+        self._scheduler = scheduler
+        self._recorder = recorder
+        self._rows = rows
+        self._table = scheduler.cache.table
+        self._events = scheduler.events
         self._new: deque[PodRow] = deque()
         """Pods of this instant that the queue has not received."""
-        self._is_due = self._has_enqueued = False
+        self._is_due = False
+        self._has_enqueued = False
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
         self._choices: dict[str, DirectChoice | None] = {}
         first = next(iter(scheduler.frameworks.values()))
@@ -98,12 +105,17 @@ class Placement(Dispatcher):
             self._scheduler.wake()
 
     def _route(self, pod: PodView) -> _Route | None:
-        if pod.info not in self._routes:
-            framework = self._scheduler.frameworks.get(name := pod.scheduler_name)
-            if framework is not None and name not in self._choices:
+        if pod.info in self._routes:
+            return self._routes[pod.info]
+        name = pod.scheduler_name
+        framework = self._scheduler.frameworks.get(name)
+        route = None
+        if framework is not None:
+            if name not in self._choices:
                 self._choices[name] = framework.direct_choice()
-            self._routes[pod.info] = None if framework is None else _route_through(framework, self._choices[name], pod)
-        return self._routes[pod.info]
+            route = _route_through(framework, self._choices[name], pod)
+        self._routes[pod.info] = route
+        return route
 
     def _is_undisturbed(self) -> bool:
         """Return whether no scheduling cycle or binding of another pod is due at this instant."""
@@ -117,13 +129,14 @@ class Placement(Dispatcher):
             self.enqueue()
 
     def _place_all(self) -> None:
-        new, now = self._new, self._kernel.now
-        if len(new) > 1 and len({pod.info for pod in new}) > 1:
-            self._new = new = deque(sorted(new, key=lambda pod: self._sort_key(pod, now)))
+        now = self._kernel.now
+        if len(self._new) > 1 and len({pod.info for pod in self._new}) > 1:
+            self._new = deque(sorted(self._new, key=lambda pod: self._sort_key(pod, now)))
         placed: _Placed = []
         uncounted: list[PodRow] = []  # placed without a Decision, since only their number is recorded
-        is_complete, self._has_enqueued = True, False  # a plugin that lists the queue has the other pods enqueued
-        while new and is_complete:
+        is_complete = True
+        self._has_enqueued = False  # a plugin that lists the queue has the other pods enqueued
+        while self._new and is_complete:
             is_complete = self._place_next(placed, uncounted)
         if uncounted:
             self._recorder.count_bindings(len(uncounted))
@@ -137,7 +150,8 @@ class Placement(Dispatcher):
             self._bind(placed)
 
     def _bind(self, placed: _Placed) -> None:
-        rows, now = [], self._kernel.now
+        rows = []
+        now = self._kernel.now
         for pod, node, added in placed:
             pod.bind(node, added, now)
             rows.append(pod)
@@ -153,69 +167,105 @@ class Placement(Dispatcher):
 
     def _place_next(self, placed: _Placed, uncounted: list[PodRow]) -> bool:
         """Place the next pod, or the pods of the next gang. Return whether others may follow without the queue."""
-        table, new, first = self._table, self._new, self._new[0]
-        route, pods, room = self._routes.get(first.info) or self._route(first), [first], None
+        table = self._table
+        first = self._new[0]
+        route = self._routes.get(first.info) or self._route(first)
         assert route is not None
         choice = route.choice if route.is_direct else None
         needs_decision = route.reserves or len(self._scheduler.on_decision) > 1
-        fills = choice is not None and choice.fills_in_order and not needs_decision
+
+        pods = [first]
+        room = None
         if first.gang is not None:
-            pods, gangs = self._leading_gang(), self._scheduler.objects.gangs
-            is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
-            room = route.choice.room(pods) if route.choice is not None and route.takes_gangs and is_whole else None
-            if room is None or np.add.reduce(room) < len(pods):
+            pods = self._leading_gang()
+            room = self._room_for_gang(route, pods)
+            if room is None:
                 return False
-        elif choice is not None and fills:
-            room = choice.room(pods)
-        if choice is not None and fills and room is not None and (rows := choice.rows_in_order(room, len(pods))):
-            table.add_pods(pods, rows)
-            placed += [(new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
-            uncounted += pods
-            return True
+
+        # A policy that fills the nodes in order places all pods in one step.
+        if choice is not None and choice.fills_in_order and not needs_decision:
+            if room is None:
+                room = choice.room(pods)
+            rows = None if room is None else choice.rows_in_order(room, len(pods))
+            if rows:
+                table.add_pods(pods, rows)
+                placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
+                uncounted += pods
+                return True
+
         may_follow = True
         for _ in pods:
-            pod = new.popleft()
+            pod = self._new.popleft()
             row = None if choice is None else choice.row(pod, self._scheduler.first_cycle)
             if row is None or needs_decision:
                 may_follow = self._decide(pod, route, row, placed)
             else:
-                table.add_pod(pod, node := table.node_names[row])
+                node = table.node_names[row]
+                table.add_pod(pod, node)
                 placed.append((pod, node, _NO_ANNOTATIONS))
                 uncounted.append(pod)
         return may_follow or len(pods) > 1
 
     def _leading_gang(self) -> list[PodRow]:
-        pods, first = [], self._new[0]
+        first = self._new[0]
+        pods = []
         for pod in self._new:
             if pod.info is not first.info or pod.gang != first.gang:
                 break
             pods.append(pod)
         return pods
 
+    def _room_for_gang(self, route: _Route, pods: list[PodRow]) -> Int64Array | None:
+        """Return how many of the pods fit on each node. None unless they are a whole gang that is certain to fit."""
+        first = pods[0]
+        gangs = self._scheduler.objects.gangs
+        is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
+        if route.choice is None or not route.takes_gangs or not is_whole:
+            return None
+        room = route.choice.room(pods)
+        if room is None or np.add.reduce(room) < len(pods):
+            return None
+        return room
+
     def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
-        """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known. Return as :meth:`_place`."""
-        scheduler, table, now, framework = self._scheduler, self._table, self._kernel.now, route.framework
-        cycle = None if row is not None and not route.reserves else scheduler.first_cycle(framework, pod)
+        """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known.
+
+        Return whether other pods may follow without the queue.
+        """
+        scheduler = self._scheduler
+        table = self._table
+        framework = route.framework
+        cycle = None
+        if row is None or route.reserves:
+            cycle = scheduler.first_cycle(framework, pod)
+
         if row is not None:
-            decision = Decision(
-                pod, Outcome.SCHEDULED, now, pod.earlier_attempts + 1, table.n, table.n, 0, table.node_names[row]
-            )
+            attempt = pod.earlier_attempts + 1
+            chosen = table.node_names[row]
+            decision = Decision(pod, Outcome.SCHEDULED, self._kernel.now, attempt, table.n, table.n, 0, chosen)
         else:
             assert cycle is not None
             if pod.gang is not None:
                 cycle.others = None  # so that the gang's plugin takes it for a query
             decision = framework.schedule(pod, cycle, top=scheduler.candidates)
-        node, devices = decision.node, None
+
+        node = decision.node
+        devices = None
         if cycle is not None:
-            status = framework.reserve(cycle, pod, node) if node is not None and route.reserves else None
-            if node is None or status is not None:
+            refusal = None
+            if node is not None and route.reserves:
+                refusal = framework.reserve(cycle, pod, node)
+            if node is None or refusal is not None:
+                # In the full model, the other new pods are already in the queue when this one fails.
                 self.enqueue()
-                scheduler.fail_first(Considered(framework, cycle, decision), status)
+                scheduler.fail_first(Considered(framework, cycle, decision), refusal)
                 return False
             devices = cycle.devices
+
         assert node is not None
         table.add_pod(pod, node, devices)
-        placed.append((pod, node, {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else _NO_ANNOTATIONS))
+        annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else _NO_ANNOTATIONS
+        placed.append((pod, node, annotations))
         for observe in scheduler.on_decision:
             observe(decision)
         return cycle is None or (scheduler.is_idle and self._kernel.comes_next(SCHEDULE))
@@ -241,7 +291,9 @@ def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodVi
         return None
     reserves = bool(acting("reserve"))
     of_gangs = filter(serves_only_gangs, framework.plugins.values())
-    takes_gangs = not reserves and all(is_shipped(each) and hasattr(each, "passes_whole_gangs") for each in of_gangs)
+    takes_gangs = not reserves and all(
+        is_shipped(plugin) and hasattr(plugin, "passes_whole_gangs") for plugin in of_gangs
+    )
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
-    is_direct = not framework.explains and all(getattr(each, "node_local", False) for each in acting("reserve"))
+    is_direct = not framework.explains and all(getattr(plugin, "node_local", False) for plugin in acting("reserve"))
     return _Route(framework, choice, reserves, takes_gangs, is_direct)

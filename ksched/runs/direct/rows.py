@@ -91,11 +91,18 @@ class Rows(RowOwner):
     def submit(self, arrival: Arrival, proceeds: bool) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
         self._placement.is_called_next = proceeds
-        template, admitted, is_rows = arrival.objects[0], None, type(arrival.objects[0]) is PodRows
-        gang = None if is_rows and GANG_MIN not in template.metadata.annotations else self._ledger.gang_of(arrival)
-        if is_rows and arrival.run_ns[0] is not None and not (gang is not None and gang.members):
+        template = arrival.objects[0]
+        is_rows = type(template) is PodRows
+        gang = None
+        if not is_rows or GANG_MIN in template.metadata.annotations:
+            gang = self._ledger.gang_of(arrival)
+        # A gang's pods are either all rows or all objects.
+        gang_has_objects = gang is not None and gang.members
+        admitted = None
+        if is_rows and arrival.run_ns[0] is not None and not gang_has_objects:
             admitted = self._admitted[template.is_bare].get(template.spec)
-            admitted = self._admit(template, arrival) if admitted is None else admitted
+            if admitted is None:
+                admitted = self._admit(template, arrival)
         if (
             type(admitted) is not Admitted
             or POD_GROUP_LABEL in template.metadata.labels
@@ -111,8 +118,10 @@ class Rows(RowOwner):
             self._gangs.setdefault(gang, []).append(submission)
         if not template.is_bare:
             self._jobs.create(arrival.workload, template, arrival.run_ns, submission)
+        elif template.indexes is None:
+            self._create(submission, [arrival.workload], range(1))
         else:
-            names = [arrival.workload] if template.indexes is None else [f"{arrival.workload}-{n}" for n in indexes]
+            names = [f"{arrival.workload}-{index}" for index in indexes]
             self._create(submission, names, range(len(names)))
         return True
 
@@ -173,14 +182,18 @@ class Rows(RowOwner):
         now = self._kernel.now
         self._log.started(rows, now // 1000)
         self._ledger.start(len(rows))
-        submission = run_ns = timer = None
+        submission = None
+        run_ns = None
+        timer = None
         for row in rows:
             if timer and row.submission is submission and submission.arrival.run_ns[row.position] == run_ns:
                 timer.args[0].append(row)
             else:
                 submission = row.submission
+                # With saved work, equal run times no longer mean equal ends.
                 run_ns = None if submission.saved else submission.arrival.run_ns[row.position]
-                timer = self._kernel.call_at(now + sum(self._work_of(row)), self._exit, [row], priority=END)
+                end = now + sum(self._work_of(row))
+                timer = self._kernel.call_at(end, self._exit, [row], priority=END)
             row.exit = timer
 
     def head_start(self, uid: str) -> int | None:
@@ -199,12 +212,15 @@ class Rows(RowOwner):
         if rows[0].stored is not None:
             self._nodes.exit(rows[0].stored)
             return
-        submission, by_name, by_uid = rows[0].submission, self._store.rows, self._by_uid
+        submission = rows[0].submission
         for row in rows:
-            row.is_current, row.exit = False, None
-            del by_name[row.name], by_uid[row.uid], submission.rows[row.position]
+            row.is_current = False
+            row.exit = None
+            del self._store.rows[row.name]
+            del self._by_uid[row.uid]
+            del submission.rows[row.position]
         positions = [row.position for row in rows]
-        self._log.finished(rows, self._kernel.now // 1000, *self._work_of(row))
+        self._log.finished(rows, self._kernel.now // 1000, *self._work_of(rows[-1]))
         self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
         if submission.job is not None:
             submission.job.rows_succeeded(map(_NUMBER, rows))

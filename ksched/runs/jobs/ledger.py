@@ -410,7 +410,8 @@ class JobLedger:
             self.unsettled.discard(replica)
 
     def _end(self, attempt: Attempt) -> None:
-        meta, succeeded = attempt.pod.metadata, attempt.pod.status.phase == SUCCEEDED
+        meta = attempt.pod.metadata
+        succeeded = attempt.pod.status.phase == SUCCEEDED
         if succeeded and attempt.replica is None and attempt.interruption is None:
             self._supersede(attempt)
         # A process may reach its end while it is being evicted. Its Job counts it as long as it has the finalizer.
