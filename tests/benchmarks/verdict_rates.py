@@ -82,8 +82,7 @@ def false_verdicts(jobs, load, random, *, by_hour, draws):
     own_replays = [by_draw.get_group(0) for by_draw in _replay_in_turn(tables, nodes)]
     if np.isclose(*(replay["wait_s"].mean() for replay in own_replays)):
         return
-    last_arrival = own_replays[0]["t_submit_us"].max()
-    is_sparse = has_few_incidents(*(sum_by_period(replay, 0, last_arrival) for replay in own_replays))
+    is_sparse = has_few_incidents(*map(sum_by_period, own_replays))
     first_draw = {}
     for unit, counts in draws.items():
         if unit == "days" or jobs["user"].nunique() >= BLOCKS:

@@ -111,7 +111,7 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                             collected.overlap.append(_overlap(key, tables, references[pair]))
                 collected.overall[workload, first, policy] = _over_all_jobs(collected, stored, known)
                 if first == ALL_WINDOWS and workload in grid.resampled and stored.run.pending_time_meaningful:
-                    collected.times_by_period[workload, policy] = _times_by_period(stored.measured)
+                    collected.times_by_period[workload, policy] = sum_by_period(stored.measured.job_records)
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
@@ -145,11 +145,13 @@ def _collect_pair(
         _collect_common(collected, key, tables, reference, baseline, known)
 
 
-def sum_by_period(jobs: pd.DataFrame, begin: int, end: int) -> Floats:
-    """Sum the waits, and the completion times, of the jobs that arrive in each equal part of an interval."""
-    jobs = jobs[["t_submit_us", "wait_s", "jct_s"]].astype("float64").fillna(0.0)
-    arrivals = jobs["t_submit_us"].clip(begin, end)
-    totals = [np.histogram(arrivals, _PERIODS, (begin, end), weights=jobs[name])[0] for name in ("wait_s", "jct_s")]
+def sum_by_period(jobs: pd.DataFrame) -> Floats:
+    """Sum the waits, and the completion times, of the jobs that arrive in each of some equal periods.
+
+    The periods span the arrivals and not the run, whose end depends on the policy.
+    """
+    jobs = jobs[["t_submit_us", "wait_s", "jct_s"]].dropna(subset="t_submit_us").astype("float64").fillna(0.0)
+    totals = [np.histogram(jobs["t_submit_us"], _PERIODS, weights=jobs[name])[0] for name in ("wait_s", "jct_s")]
     return np.array(totals)
 
 

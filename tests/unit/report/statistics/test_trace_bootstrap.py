@@ -8,6 +8,7 @@ import pytest
 from scipy import stats
 
 import ksched
+from ksched.report.analysis.estimates import has_few_incidents
 from ksched.report.statistics.trace_bootstrap import trace_change
 from tests.benchmarks.verdict_rates import REPLAY, false_verdicts, pool
 
@@ -76,3 +77,17 @@ def test_shortest_first_keeps_its_verdict_against_strict_fifo():
     )
     comparison = result.comparison
     assert comparison.row("sjf", comparison.workloads[0], "job_wait_mean")["verdict"] == "better"
+
+
+@pytest.mark.slow
+def test_one_incident_gets_no_verdict_even_if_it_moves_the_end_of_the_run():
+    quiet = [(100 * number, 10 + number) for number in range(40)]
+    burst = [(4000, 5), (4000, 5), (4001, 3000), (4001, 2000)] + [(4002, 100)] * 10
+    jobs = pd.DataFrame(quiet + burst, columns=["submit", "run"]).assign(cpu=1)
+    nodes = [{"name": "pool", "cpu": 2, "mem_gb": 1}]
+    policies = {"fifo": "fcfs", "sjf": {"plugins": ["ShortestJobFirst"]}}
+    options = {"replay": REPLAY, "replicates": {"draws": 6}, "primary": ["job_wait_mean"], "progress": False}
+    comparison = ksched.evaluate(policies, jobs, nodes=nodes, jobs=1, **options).comparison
+    row = comparison.row("sjf", comparison.workloads[0], "job_wait_mean")
+    assert row["verdict"] == "undecided"
+    assert has_few_incidents(*comparison._times_by_period.values())
