@@ -71,6 +71,7 @@ def play(file: Play, cell: Cell) -> Record:
         raise
 
 
+@own_copy()
 def _play(file: Play, cell: Cell) -> Record:
     folder = file.path.resolve().parent
     options = validated(ClusterOptions, cell.cluster).located(folder)
@@ -89,9 +90,8 @@ def _play(file: Play, cell: Cell) -> Record:
     for name in file.readers:
         source = with_reader(source, name, file.path)
     steps = file.steps
-    with own_copy():
-        configuration = source.load()
-    has_topology = any(plugin.name == TOPOLOGY_AWARE for one in configuration.profiles for plugin in one.plugins())
+    profiles = source.load().profiles
+    has_topology = any(plugin.name == TOPOLOGY_AWARE for profile in profiles for plugin in profile.plugins())
     if has_topology:
         numbers = count()
         steps = tuple(replace(step, apply=tuple(map(as_gang, step.apply, numbers))) for step in steps)
@@ -105,7 +105,7 @@ def _play(file: Play, cell: Cell) -> Record:
     record = Record(file.title(cell), file.span_ns, {}, {})
     cluster = build_cluster(
         options,
-        configuration,
+        source.load(),
         nodes,
         seed=cell.seed,
         folder=folder,
