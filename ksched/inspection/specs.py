@@ -151,6 +151,9 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
         seed = 1  # every window selects the same run
     elif replicate.get("kind") == "window":  # earlier releases replayed windows separately without being asked to
         trace = merge(trace, {"replicates": {"separate": True}})
+    elif seed and replicate.get("resampled") and "parts" not in replicate:  # 0.5.0 drew what the edit `draw` draws
+        edit = {"draw": abs(seed), "resample": replicate["resampled"]}
+        trace = merge(trace, {"edit": edit, "replicates": None})
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
