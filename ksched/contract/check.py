@@ -23,7 +23,7 @@ from ksched.contract.clauses import CLAUSES, Clause, Subject
 from ksched.contract.clusters import complete_node
 from ksched.contract.snapshots import kept_state
 from ksched.errors import InputError, KschedError
-from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.mistakes import check_methods, definition, line_of, meant_methods, misspelt
 from ksched.framework.protocols import POINTS, implements
@@ -62,7 +62,8 @@ class PluginCheck:
 
     def violation(self) -> str | None:
         """Return the first violation found, None if the clause holds."""
-        return next(self.clause(self.subject), None)
+        with self.subject.copy.resumed():
+            return next(self.clause(self.subject), None)
 
     def __call__(self) -> None:
         found = self.violation()
@@ -103,12 +104,13 @@ def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> 
         'answers'
         >>> check()
     """
+    copy = PrivateCopy()
     if isinstance(plugin, str):
-        with own_copy():  # the checks must not change what later runs start from
+        with copy.active():  # the checks must not change what later runs start from
             found = find(plugin)
     else:
         found = PluginClass(_name(plugin), plugin, plugin.__qualname__)
-    subject = Subject(found, dict(args) if args else None)
+    subject = Subject(found, dict(args) if args else None, copy)
     return [PluginCheck(subject, clause) for clause in CLAUSES]
 
 

@@ -23,6 +23,7 @@ from ksched.contract import clusters
 from ksched.contract.probe import NOW, Answer, CachedColumns, Probe, TakesTooLong, Watchdog, fitting, planned, waiting
 from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
+from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.mistakes import wrong_answer
@@ -53,8 +54,10 @@ class Scenario:
 class Subject:
     """The plugin under test and the scenarios it is tested with, the same for every run."""
 
-    def __init__(self, found: PluginClass, args: dict[str, Any] | None) -> None:
+    def __init__(self, found: PluginClass, args: dict[str, Any] | None, copy: PrivateCopy | None = None) -> None:
         self.found = found
+        self.copy = copy or PrivateCopy()
+        """The copy that the plugin was found in. Pickle finds its classes only while it is active."""
         self.args = args
         self.endless = False
         """Whether a call timed out, after which the plugin must not be called again."""
