@@ -101,7 +101,8 @@ def test_an_episode_does_not_depend_on_earlier_ones(estimates):
     workload, keys = {"generate": {"nodes": 6, "pods": 40}}, {"action": "job", "replay": {"estimates": estimates}}
     used = ksched.gym.make(workload, **keys)
     first, second = states(used, 1), states(used, 2)
-    ksched.runs.source.release_trace(used.unwrapped._setup.trace())
+    (setup,) = used.unwrapped._setups.values()
+    ksched.runs.source.release_trace(setup.trace())
     np.testing.assert_equal(second, states(ksched.gym.make(workload, **keys), 2))
     assert estimates == "run-time" or first[0]["jobs"][0, 2] != second[0]["jobs"][0, 2]
 

@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from ksched.errors import PluginError
+from ksched.framework.configure.private_copy import without_isolation
 from ksched.framework.cycle import NodeLocalPod
 from ksched.objects import Deployment, Job, Pod
 from ksched.runs.replay_options import ReplayOptions, make_replay
@@ -77,7 +78,8 @@ def _seen(folder, jobs, cpus, expand="pods", base=Fifo, **keys):
     write_trace(trace([{"cpu_milli": 1000.0 * cpus}], pods, told), folder / "trace")
     SEEN.clear()
     replay = {"mode": "timestamp", "expand": expand, "estimates": keys.pop("estimates", "history")}
-    output = run_one(folder, replay, policy={"plugins": [f"{__name__}:Observer", base.name]}, **keys)
+    with without_isolation():
+        output = run_one(folder, replay, policy={"plugins": [f"{__name__}:Observer", base.name]}, **keys)
     return list(SEEN), [end / S for (end,) in columns(output, "jobs", "t_end_us")]
 
 
