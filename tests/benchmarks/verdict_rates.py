@@ -13,8 +13,6 @@ import numpy as np
 import pandas as pd
 
 import ksched
-from ksched.report.analysis.collection import sum_by_period
-from ksched.report.analysis.estimates import has_few_incidents, has_opposite_draws
 from ksched.report.statistics.trace_bootstrap import trace_change
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import BLOCKS
@@ -72,7 +70,8 @@ def false_verdicts(jobs, load, random, *, by_hour, draws):
     """Flip a coin for each job or hour, and test heads first against tails first. Yield a row per method and metric.
 
     `draws` maps "days" or "users" to the numbers of draws to test with. Nothing is yielded if the policies tie on
-    the trace itself: such samples cannot get a verdict, and would only dilute the rate.
+    the trace itself: such samples cannot get a verdict, and would only dilute the rate. A report's objections are left
+    out, so it has at most these verdicts.
     """
     owners = pd.factorize(jobs["submit"] // 3600)[0] if by_hour else np.arange(len(jobs))
     jobs = jobs.assign(queue=random.choice(["heads", "tails"], len(jobs))[owners])
@@ -82,7 +81,6 @@ def false_verdicts(jobs, load, random, *, by_hour, draws):
     own_replays = [by_draw.get_group(0) for by_draw in _replay_in_turn(tables, nodes)]
     if np.isclose(*(replay["wait_s"].mean() for replay in own_replays)):
         return
-    is_sparse = has_few_incidents(*map(sum_by_period, own_replays))
     first_draw = {}
     for unit, counts in draws.items():
         if unit == "days" or jobs["user"].nunique() >= BLOCKS:
@@ -97,8 +95,7 @@ def false_verdicts(jobs, load, random, *, by_hour, draws):
                 drawn = slice(first, first + count)
                 change = trace_change((heads[0], tails[0]), heads[drawn], tails[drawn])
                 row = {"draws": f"{count} of {unit}", "metric": metric, "jobs": len(jobs)}
-                has_objection = is_sparse or has_opposite_draws(change, heads[drawn], tails[drawn])
-                yield row | {"significant": change.p < 0.05, "verdict": change.p < 0.05 and not has_objection}
+                yield row | {"verdict": change.p < 0.05}
 
 
 def _replay_in_turn(tables, nodes):
@@ -129,9 +126,8 @@ def errors(samples=216):
         rows += tests
         print(f"sample {sample + 1} of {samples}", file=sys.stderr)
     table = pd.DataFrame(rows)
-    for outcome, index in (("significant", ["draws"]), ("verdict", ["draws"]), ("verdict", ["draws", "jobs"])):
-        shares = 100 * table.pivot_table(outcome, index, "metric", sort=False)
-        print(outcome, "(%)")
+    for index in (["draws"], ["draws", "jobs"]):
+        shares = 100 * table.pivot_table("verdict", index, "metric", sort=False)
         print(shares.assign(samples=table.groupby(index).size() // len(METRICS)).round(1).to_string())
 
 

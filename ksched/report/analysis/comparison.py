@@ -27,7 +27,6 @@ from ksched.report.analysis.estimates import (
     OBJECTIONS,
     Estimate,
     estimate,
-    has_opposite_draws,
     pair_values,
     trace_objection,
     typical_of,
@@ -402,10 +401,7 @@ def change_between(comparison: Comparison, workload: str, key: Key, policy: str,
         has_own_replays = {comparison.baseline, policy, rival} <= grid.resampled[workload].keys()
         if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
             return TypicalChange()
-        own = trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
-        if own.p < SIGNIFICANT and has_opposite_draws(own, values, reference):
-            return TypicalChange()
-        return own
+        return trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
     if workload in comparison.continuous or len(paired.drop_duplicates()) < 2:
         return TypicalChange()
     return typical_of(metric, values, reference)

@@ -24,8 +24,7 @@ OPPOSITE_MEANS = "the means point the other way"
 NOT_OVERALL = "the jobs that are not measured offset it"
 FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
 TUNED_ON_TRACE = "the policy was tuned on this trace"
-OPPOSITE_DRAWS = "most draws of the trace point the other way"
-OBJECTIONS = (OPPOSITE_MEANS, OPPOSITE_DRAWS, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
+OBJECTIONS = (OPPOSITE_MEANS, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
 """Why a significant change has no verdict. A row's note begins with the objection."""
 NO_OWN_REPLAY = "the trace itself has no value"
 FEW_USERS = f"the trace has fewer than {trace_bootstrap.PARTS} users"
@@ -126,8 +125,6 @@ def estimate(
         result = _of_resampled(grid.replicate(workload), metric, on_trace, values, baseline, counts)
         result = replace(result, whole=over_all_jobs([ALL_WINDOWS]))
         objection = trace_objection(grid, collected.times_by_period, metric, workload, sides)
-        if not objection and has_opposite_draws(result.typical, values, baseline):
-            objection = OPPOSITE_DRAWS
     else:
         found = statistics.paired_difference(values, baseline, key="\0".join(key))
         if found.note in (statistics.SINGLE, statistics.NO_REPLICATION, statistics.TIED, statistics.NO_PAIRS):
@@ -165,12 +162,6 @@ def _of_resampled(
         change = replace(change, lower=counts.lower, tied=counts.tied, higher=counts.higher)
     found = replace(itself.found, n=len(values), note=note, method=trace_bootstrap.METHOD)
     return Estimate(found, itself.relative, change)
-
-
-def has_opposite_draws(change: TypicalChange, values: Floats, baseline: Floats) -> bool:
-    """Return whether most draws reverse a trace's change. Their spread is then not the error of that change."""
-    drawn = samples.differences(*samples.pairs(values, baseline))
-    return bool(2 * (drawn * change.estimate < 0).sum() > len(drawn))
 
 
 def why_no_bootstrap(replicate: Mapping[str, Any]) -> str:

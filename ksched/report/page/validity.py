@@ -253,7 +253,7 @@ def describe_seed_variation(comparison: Comparison) -> str:
         return "Intervals cover variation between seeds, not between workloads."
     if is_all_resampled(comparison):
         return (
-            "Intervals cover the luck of one recording: the spread of its draws is the standard error, which more "
+            "Intervals cover the luck of one recording: its draws give the standard error, which more "
             "draws do not lower. They do not cover periods with other users or another load."
         )
     return (

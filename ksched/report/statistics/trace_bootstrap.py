@@ -1,9 +1,10 @@
 """The change between two policies on one recorded trace, with a bootstrap standard error.
 
 Draws resampled from a trace all share its luck, so they are not replicates. The estimate is the trace's own change, and
-the standard deviation of the draws' changes is its standard error. More draws make that error more exact, not smaller.
+its error is the root mean square distance of the draws' changes from it. Their standard deviation would be too small
+where they fail to reproduce that change, as on short traces. More draws make the error more exact, not smaller.
 
-References: Efron and Tibshirani, "An Introduction to the Bootstrap" (1993), chapter 6 and sections 8.6 and 12.4.
+References: Efron and Tibshirani, "An Introduction to the Bootstrap" (1993), chapters 6 and 10, sections 8.6 and 12.4.
 Lahiri, "Resampling Methods for Dependent Data" (2003), chapters 2 and 3.
 """
 
@@ -68,11 +69,12 @@ def trace_change(
     drawn = changes[1:]
     if not drawn.any():
         return TraceChange()
+    mean_square = float(np.mean((drawn - own) ** 2))
     # Like any plug-in variance, that of the draws is too small by (n - 1) / n.
-    error = float(drawn.std(ddof=1)) * math.sqrt(PARTS / (PARTS - 1))
+    error = math.sqrt(mean_square * PARTS / (PARTS - 1))
     freedom = min(PARTS, len(drawn)) - 1
     margin = _critical_t(freedom, 1 - CONFIDENCE) * error
-    p = 2 * float(special.stdtr(freedom, -abs(own) / error)) if error else float(own != drawn[0])
+    p = 2 * float(special.stdtr(freedom, -abs(own) / error)) if error else 0.0
     return TraceChange(
         estimate=_displayed(own, relative),
         low=_displayed(own - margin, relative),

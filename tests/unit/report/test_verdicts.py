@@ -10,7 +10,7 @@ from rich.console import Console
 from scipy import stats
 
 import ksched
-from ksched.report.analysis.estimates import FEW_INCIDENTS, FEW_USERS, OPPOSITE_DRAWS, OPPOSITE_MEANS
+from ksched.report.analysis.estimates import FEW_INCIDENTS, FEW_USERS, OPPOSITE_MEANS
 from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html, summary
 from ksched.report.page.screen import one_screen
@@ -83,9 +83,8 @@ def test_a_change_that_the_draws_reverse_has_no_verdict():
     seeds = [draw for draw, pods in drawn.items() if pods["run_us"][0].as_py() != 77_000_000]
     comparison = evaluate({"fifo": "Fifo", "it": Superstitious}, jobs, seed=seeds[:6], **keys).comparison
     row = wait_row(comparison)
-    assert row["typical_lo"] > 0 and row["n_better"] > 5 and row["p_holm"] < 0.05
-    assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_DRAWS)
-    assert OPPOSITE_DRAWS in summary.finding(comparison) and "does best" not in summary.finding(comparison)
+    assert row["typical_lo"] < 0 < row["typical"] and row["n_better"] > 5
+    assert row["verdict"] == "undecided" and "does best" not in summary.finding(comparison)
 
 
 @pytest.mark.parametrize(
@@ -123,7 +122,8 @@ def eight_draws():
 def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):
     row = wait_row(eight_draws)
     pairs = eight_draws.pairs.query("metric == 'job_wait_mean'")
-    error = np.log(pairs["value"] / pairs["baseline"]).std() * np.sqrt(7 / 6)
+    distances = np.log(pairs["value"] / pairs["baseline"]) - np.log(row["value"] / row["baseline"])
+    error = np.sqrt((distances**2).mean() * 7 / 6)
     assert (row["verdict"], row["n_better"], row["typical"]) == ("better", 8, pytest.approx(row["relative"]))
     assert row["p_typical"] == pytest.approx(2 * stats.t.cdf(np.log(row["value"] / row["baseline"]) / error, 6))
     assert eight_draws.row("sjf", eight_draws.workloads[0], "job_wait_p99")["verdict"] == "worse"

@@ -17,7 +17,7 @@ from tests.benchmarks.verdict_rates import REPLAY, false_verdicts, pool
 def test_the_change_is_the_traces_own_and_the_spread_its_error(draws, freedom):
     baseline = 10.0 + np.arange(draws)
     change = trace_change((50, 100), baseline * np.exp([-0.2, -0.4] * (draws // 2)), baseline)
-    error = 0.1 * math.sqrt(draws / (draws - 1) * 7 / 6)
+    error = math.hypot(0.1, math.log(2) - 0.3) * math.sqrt(7 / 6)  # the draws' spread and their bias
     factor = math.exp(stats.t.ppf(0.975, freedom) * error)
     assert change.is_relative
     assert (change.estimate, change.low, change.high) == pytest.approx((-50, 50 / factor - 100, 50 * factor - 100))
@@ -28,7 +28,7 @@ def test_the_change_is_the_traces_own_and_the_spread_its_error(draws, freedom):
 def test_a_zero_makes_the_change_a_difference():
     change = trace_change((1, 5), [0, 2] * 3, [4] * 6)
     assert not change.is_relative
-    assert (change.low, change.high) == pytest.approx(stats.t.interval(0.95, 5, -4, math.sqrt(7 / 5)))
+    assert (change.low, change.high) == pytest.approx(stats.t.interval(0.95, 5, -4, math.sqrt(2 * 7 / 6)))
 
 
 @pytest.mark.parametrize(
