@@ -11,6 +11,7 @@ from typing import ClassVar
 
 import numpy as np
 import pytest
+from ksched_plugins.backfilling.forecast import Forecast
 from ksched_plugins.backfilling.waiting_jobs import WaitingJobs
 from ksched_plugins.queues.making_room import RunningJob, make_room
 from ksched_plugins.queues.waiting_line import WaitingLine
@@ -21,7 +22,6 @@ from ksched.framework.configure.private_copy import without_isolation
 from ksched.objects import PodDisruptionBudget, PriorityClass
 from ksched.testing import Cluster, check_plugin, make_node, make_pod
 from ksched_plugins.backfilling.backfill import Backfill
-from ksched_plugins.backfilling.forecast import Forecast
 from ksched_plugins.queues.fifo import Fifo
 from ksched_plugins.queues.job_order import JobOrder, OrderArgs
 from ksched_plugins.queues.least_attained_service import LeastAttainedService
