@@ -52,6 +52,7 @@ _NEEDED = (
     re.compile(rb'"ResponseComplete"'),
 )
 """A line that lacks one of these is skipped without being parsed."""
+_EVICTED = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}
 _STALE_S = 900
 """A kubelet reports its node's status every five minutes, so a snapshot is hardly older than its latest report."""
 _reading = partial(reading, what="an audit event", hint="expected an audit.k8s.io/v1 Event per line")
@@ -80,7 +81,7 @@ def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
         raise InputError("contains no pod with its spec", where=str(found), hint=LEVEL)
     if not any(pod.start for pod in history.record.pods):
         history.record.changes[f"no pod has a start time: {LEVEL}"] = 1
-    if initial is None and (history.has_older or history.unknown_nodes()):
+    if initial is None and (history.has_older or history.nodes.has_older or history.unknown_nodes()):
         history.record.warn(
             "no-initial-state",
             "the log starts on a running cluster, so pods that never changed in it are missing and waits are too "
@@ -211,7 +212,7 @@ class _Log:
             elif history.knows(found):
                 continue
             elif found["kind"] == "Node":
-                history.update_node(time, found)
+                history.nodes.update(time, found)
             else:
                 history.find_pod(time, found)
                 history.update_pod(time, found)
@@ -249,18 +250,18 @@ class _Log:
             self._drops[f"deletecollection without the deleted objects: {LEVEL}"] += 1
 
     def _node(self, history: History, time: float, verb: str, name: str, request: Json, whole: Json | None) -> None:
-        known = history.node_state(name)
+        known = history.nodes.state(name)
         if whole is None and verb != "delete":
             whole = request if request.get("kind") == "Node" else known and _patched(known, request)
         if whole and known is None and verb == "patch" and at(request, "spec.unschedulable"):
             # The node first appears when it is drained, so it was schedulable until then.
-            history.update_node(time, _patched(whole, {"spec": {"unschedulable": None}}))
+            history.nodes.update(time, _patched(whole, {"spec": {"unschedulable": None}}))
         if whole:
-            history.update_node(time, whole, joined=time if verb == "create" else None)
+            history.nodes.update(time, whole, joined=time if verb == "create" else None)
         else:
             history.has_older |= known is None and verb != "create"
         if verb == "delete":
-            history.delete_node(time, name)
+            history.nodes.delete(time, name)
 
     def _pod(self, history: History, time: float, event: Mapping[str, Any], request: Json, whole: Json | None) -> None:
         reference, verb = event["objectRef"], event["verb"]
@@ -283,6 +284,8 @@ class _Log:
                 history.find_pod(time, whole)
             elif not history.knows(pod):
                 history.has_older = True
+            if subresource == "eviction":  # the api-server adds this condition, in no request of its own
+                pod = {**pod, "status": {"conditions": [_EVICTED]}}
             history.update_pod(time, pod, is_deletion=verb == "delete" or subresource == "eviction")
 
 

@@ -75,10 +75,10 @@ def _take(history: History, time: float, line: Mapping[str, Any], caught_up: flo
     meta = found["metadata"]
     created = dated(time, seconds(meta.get("creationTimestamp")))
     if found["kind"] == "Node" and change == "DELETED":
-        history.delete_node(time, meta["name"])
+        history.nodes.delete(time, meta["name"])
     elif found["kind"] == "Node":
         joined = {"ADDED": created, "LISTED": seconds(meta.get("creationTimestamp"))}.get(change)
-        history.update_node(time, found, joined=joined)
+        history.nodes.update(time, found, joined=joined)
     elif found["kind"] == "Pod":
         if change == "ADDED":
             history.create_pod(created, found)

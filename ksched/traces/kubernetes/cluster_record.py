@@ -70,7 +70,8 @@ class RecordedPod:
     """One pod. A reader sets the fields from ``submit`` on, in Unix seconds; equal pods share the other fields.
 
     ``state`` is pending, running, finished, failed or killed. A pod that was deleted before it got a node has an
-    ``end`` and no ``start``. ``job`` replaces the name of its workload.
+    ``end`` and no ``start``. ``job`` replaces the name of its workload. ``disruption`` is the reason of
+    its condition DisruptionTarget.
     """
 
     name: str
@@ -83,6 +84,7 @@ class RecordedPod:
     node: str | None = None
     state: str | None = None
     job: str | None = None
+    disruption: str | None = None
 
 
 class ClusterRecord:

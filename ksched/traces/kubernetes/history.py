@@ -9,20 +9,22 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from ksched.errors import InputError
-from ksched.objects import Node
-from ksched.objects.manifests import parse
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
-from ksched.traces.kubernetes.node_rows import node_differences, usable_node
-from ksched.traces.kubernetes.reduction import Json, at, has_restricting_volumes, namespace_of
-from ksched.traces.kubernetes.states import END_STATES, bound_at, finished_at, node_essence, node_state, requests_of
-from ksched.traces.schema import NodeEventKind
+from ksched.traces.kubernetes.node_history import NodeHistory
+from ksched.traces.kubernetes.reduction import at, has_restricting_volumes, namespace_of
+from ksched.traces.kubernetes.states import (
+    END_STATES,
+    bound_at,
+    disruption_of,
+    finished_at,
+    requests_of,
+)
 from ksched.traces.trace import Trace
 
 Manifest = Mapping[str, Any]
@@ -46,18 +48,6 @@ class _Pod:
     is_closed: bool = False
 
 
-@dataclass(slots=True)
-class _Node:
-    """A node's states, each with its time, and the times at which it joined and left, alternately."""
-
-    steps: list[float]
-    states: list[tuple[float, Json]] = field(default_factory=list)
-
-    @property
-    def is_there(self) -> bool:
-        return len(self.steps) % 2 == 1
-
-
 class History:
     """The pods and nodes of a cluster from ``begin`` to ``end``, in Unix seconds. Memory grows with their number.
 
@@ -74,14 +64,14 @@ class History:
         self._all: list[_Pod] = []
         self._bindings: dict[tuple[str, str], tuple[float, str | None]] = {}
         """Those of pods that are not known yet."""
-        self._nodes: dict[str, _Node] = {}
+        self.nodes = NodeHistory(begin)
 
     # -- pods -------------------------------------------------------------------------------------------------
 
     def knows(self, manifest: Manifest) -> bool:
         """Return whether this pod or node has appeared."""
         if manifest.get("kind") == "Node":
-            return manifest["metadata"]["name"] in self._nodes
+            return manifest["metadata"]["name"] in self.nodes
         return self._find(manifest) is not None
 
     def _find(self, manifest: Manifest) -> _Pod | None:
@@ -146,6 +136,7 @@ class History:
             row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
         if (requests := requests_of(manifest)) and hash(repr(requests)) != pod.requests:
             self.record.warn("resized-pods", "pods that were resized in place keep their first requests")
+        row.disruption = disruption_of(manifest) or row.disruption
         was_deleted = row.end is not None
         if phase in END_STATES or (is_deletion and not row.restarts and _has_stopped(manifest)):
             is_stopped = was_deleted or (row.restarts and phase == "Succeeded") or phase not in END_STATES
@@ -169,63 +160,21 @@ class History:
         row.end, row.state = max(time, row.start or row.submit), "pending" if row.start is None else state
         pod.is_closed = row.start is None
 
-    # -- nodes ------------------------------------------------------------------------------------------------
-
-    def node_state(self, name: str) -> Json | None:
-        """Return the latest state of a node."""
-        node = self._nodes.get(name)
-        return node.states[-1][1] if node and node.states else None
-
-    def update_node(self, time: float, manifest: Manifest, *, joined: float | None = None) -> None:
-        """Apply a state of a node. ``joined`` is when it was created, if this is its first state."""
-        name, state = manifest["metadata"]["name"], node_state(manifest)
-        node = self._nodes.get(name)
-        if node is None:
-            first = seconds(manifest["metadata"].get("creationTimestamp")) if joined is None else joined
-            is_new = first > self.begin or (joined is not None and first == self.begin)
-            node = self._nodes[name] = _Node([min(first, time) if is_new else -math.inf])
-            self.has_older |= not is_new
-        elif joined is not None and not node.is_there:
-            time = max(joined, node.steps[-1])
-            node.steps.append(time)
-        has_size = "allocatable" in state["status"] or "capacity" in state["status"]
-        if has_size and (not node.states or node_essence(state) != node_essence(node.states[-1][1])):
-            parse(state, lenient=True)
-            node.states.append((time, state))
-
-    def delete_node(self, time: float, name: str) -> None:
-        """Remove a node."""
-        node = self._nodes.get(name)
-        if node is not None and node.is_there:
-            node.steps.append(max(time, node.steps[-1], self.begin))
-
-    def _node_events(self, name: str, node: _Node, states: list[Node]) -> Iterator[Json]:
-        for number, time in enumerate(node.steps[1 : None if node.is_there else -1]):
-            yield {"node": name, "time": time, "kind": NodeEventKind.ADD if number % 2 else NodeEventKind.REMOVE}
-        for (time, _), old, new in zip(node.states[1:], states, states[1:], strict=False):
-            yield from ({"node": name, "time": time, **change} for change in node_differences(old, new))
-
     # -- the trace --------------------------------------------------------------------------------------------
 
     def unknown_nodes(self) -> list[str]:
         """List the nodes that pods ran on, and that never appeared with their size."""
-        return sorted(name for name in {pod.row.node for pod in self._all} if name and not self.node_state(name))
+        return sorted(name for name in {pod.row.node for pod in self._all} if name and not self.nodes.state(name))
 
     def trace(self, name: str, manifest: Manifest) -> Trace:
         """Build the trace, with these fields in its manifest."""
         if self._bindings:
             self.drops["bindings of pods whose creation is not in the log"] += len(self._bindings)
-        nodes, events = [], list[Json]()
-        for own, node in self._nodes.items():
-            if states := _parsed_states(node):
-                life = {"join": node.steps[0]} if node.steps[0] >= self.begin else {}
-                nodes.append((states[0], life if node.is_there else life | {"leave": node.steps[-1]}))
-                events += self._node_events(own, node, states)
+        nodes, events = self.nodes.rows(self.record)
         if nodes and (names := self.unknown_nodes()):
             text = f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})"
             self.record.warn("missing-nodes", text, count=len(names), names=names)
         self.record.pods = [pod.row for pod in sorted(self._all, key=self._order)]
-        events.sort(key=lambda event: event["time"])
         facts = {**manifest, "drops": dict(self.drops)}
         return self.record.trace(nodes, name=name, manifest=facts, node_events=events, end=self.end)
 
@@ -245,14 +194,3 @@ def _key(manifest: Manifest) -> tuple[str, str]:
 def _has_stopped(pod: Manifest) -> bool:
     statuses = at(pod, "status.containerStatuses")
     return bool(statuses) and all(at(status, "state.terminated") for status in statuses)
-
-
-def _parsed_states(node: _Node) -> list[Node]:
-    """Parse a node's states. A trace cannot add a resource, so one from a device plugin counts from the start."""
-    later: Json = {}
-    parsed = []
-    for _, state in reversed(node.states):
-        status = state["status"]
-        later = later | (status.get("allocatable") or status["capacity"])
-        parsed.append(usable_node(Node.model_validate({**state, "status": {**status, "allocatable": later}})))
-    return parsed[::-1]

@@ -22,14 +22,26 @@ def requests_of(pod: Mapping[str, Any]) -> list[list[tuple[str, str]]]:
     return [sorted(((one.get("resources") or {}).get("requests") or {}).items()) for one in containers]
 
 
-def _scheduled(pod: Mapping[str, Any]) -> list[Json]:
-    conditions = at(pod, "status.conditions") or ()
-    return [one for one in conditions if one.get("type") == "PodScheduled" and one.get("status") == "True"]
+def true_conditions(manifest: Mapping[str, Any], *types: str) -> list[Json]:
+    """List an object's conditions of these types that hold."""
+    conditions = at(manifest, "status.conditions") or ()
+    return [one for one in conditions if one.get("type") in types and one.get("status") == "True"]
+
+
+def disruption_of(pod: Mapping[str, Any]) -> str | None:
+    """Return why the cluster stops a pod, such as PreemptionByScheduler; None if it does not."""
+    for condition in true_conditions(pod, "DisruptionTarget", "TerminationTarget"):  # the second is Kueue's
+        return str(condition.get("reason") or condition["type"])
+    return None
 
 
 def bound_at(pod: Mapping[str, Any]) -> float:
     """Return when a pod says that it got its node, in Unix seconds; NaN if it does not."""
-    return seconds(next((one.get("lastTransitionTime") for one in _scheduled(pod)), at(pod, "status.startTime")))
+    return seconds(
+        next(
+            (one.get("lastTransitionTime") for one in true_conditions(pod, "PodScheduled")), at(pod, "status.startTime")
+        )
+    )
 
 
 def finished_at(pod: Mapping[str, Any]) -> float:
@@ -42,7 +54,8 @@ def finished_at(pod: Mapping[str, Any]) -> float:
 def pod_state(pod: Mapping[str, Any]) -> Json:
     """Reduce a pod to what can change: its node, its requests, its end and its deletion."""
     status = picked(pod.get("status"), ("phase", "startTime"))
-    status["conditions"] = [picked(one, ("type", "status", "lastTransitionTime")) for one in _scheduled(pod)]
+    conditions = true_conditions(pod, "PodScheduled", "DisruptionTarget", "TerminationTarget")
+    status["conditions"] = [picked(one, ("type", "status", "reason", "lastTransitionTime")) for one in conditions]
     for field in _STATUSES:
         ends = [at(one, "state.terminated.finishedAt") for one in at(pod, f"status.{field}") or ()]
         status[field] = [{"state": {"terminated": {"finishedAt": end}} if end else {}} for end in ends if any(ends)]
