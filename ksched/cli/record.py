@@ -24,7 +24,7 @@ def record(
     context: Context = None,
     kubeconfig: Kubeconfig = None,
 ) -> None:
-    """Record a cluster's pods and nodes over time, for ksched traces convert recording.
+    """Record a cluster's jobs, pods, nodes and queues over time, for ksched traces convert recording.
 
     Uses only kubectl get, and needs the verbs get, list and watch. Secrets and ConfigMaps are never fetched.
     """

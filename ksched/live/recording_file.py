@@ -18,12 +18,15 @@ from ksched.errors import InputError
 from ksched.traces.formats.recording import VERSION, reading_line, recorded_lines
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.inventory import is_needed
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
-from ksched.traces.kubernetes.states import END_STATES, node_essence, node_state, pod_state
+from ksched.traces.kubernetes.states import END_STATES, IDENTITY, disruption_of, node_essence, node_state, pod_state
 
 Key = tuple[str, str]
 _BLOCK = 1 << 16
 _PRIVATE = 0o600
+_RELATIONS = ("labels", "annotations", "ownerReferences")
+_QUEUEING = frozenset((*SUBMISSIONS, *KUEUE_CONFIGURATION))
 
 
 class _Known(NamedTuple):
@@ -31,6 +34,13 @@ class _Known(NamedTuple):
 
     uid: str | None
     digest: int
+    heading: Json | None
+    """The apiVersion, kind and metadata of a queueing object, which the line of its deletion repeats."""
+
+
+def name_of(kind: GroupKind) -> str:
+    """Name a kind in a recording. Those for queueing have their group, since several groups use the same names."""
+    return f"{kind.kind}.{kind.group}" if kind in _QUEUEING else kind.kind
 
 
 def key_of(manifest: Json) -> Key:
@@ -38,29 +48,50 @@ def key_of(manifest: Json) -> Key:
     return manifest["metadata"].get("namespace", ""), manifest["metadata"]["name"]
 
 
+def _submission(manifest: Json, *, is_first: bool) -> Json:
+    """Reduce a Job, Workload or PodGroup. Only its first line has pod templates and the count of finished pods."""
+    spec = dict(manifest.get("spec") or {})
+    status = picked(manifest.get("status"), ("conditions", "startTime", "completionTime", "admission", "phase"))
+    if is_first:
+        status |= picked(manifest.get("status"), ["succeeded"])
+    else:
+        spec.pop("template", None)
+        if "podSets" in spec:
+            spec["podSets"] = [picked(pod_set, ("name", "count", "minCount")) for pod_set in spec["podSets"]]
+    metadata = picked(manifest["metadata"], (*IDENTITY, *_RELATIONS))
+    return {**picked(manifest, ("apiVersion", "kind")), "metadata": metadata, "spec": spec, "status": status}
+
+
 def _reduced(manifest: Json, *, is_first: bool) -> Json:
     """Reduce an object to what its line holds."""
     manifest = allowed(manifest)
     if manifest["kind"] == "Node":
         return node_state(manifest)
+    if GroupKind.of(manifest) in SUBMISSIONS:
+        return _submission(manifest, is_first=is_first)
     if manifest["kind"] != "Pod":
         kept = reduced_object(manifest)
         return {**kept, "metadata": kept["metadata"] | picked(manifest["metadata"], ["uid"])}
     state = pod_state(manifest)
     if not is_first:
         return state
-    meta = picked(manifest["metadata"], ("labels", "annotations", "ownerReferences"))
+    meta = picked(manifest["metadata"], _RELATIONS)
     return {"apiVersion": "v1", **state, "metadata": state["metadata"] | meta, "spec": manifest["spec"]}
 
 
 def _known(reduced: Json) -> _Known:
+    kind = GroupKind.of(reduced)
     essence: Any = reduced
     if reduced["kind"] == "Node":
         essence = node_essence(reduced)
     elif reduced["kind"] == "Pod":
         state = pod_state(reduced)
-        essence = state["spec"], state["status"].get("phase") in END_STATES, "deletionTimestamp" in state["metadata"]
-    return _Known(reduced["metadata"].get("uid"), hash(canonical(essence)))
+        has_ended = state["status"].get("phase") in END_STATES
+        essence = state["spec"], has_ended, "deletionTimestamp" in state["metadata"], disruption_of(state)
+    elif kind in SUBMISSIONS:
+        essence = _submission(reduced, is_first=False)
+    heading = picked(reduced, ("apiVersion", "kind", "metadata")) if kind in _QUEUEING else None
+    return _Known(reduced["metadata"].get("uid"), hash(canonical(essence)), heading)
 
 
 class RecordingFile:
@@ -71,7 +102,7 @@ class RecordingFile:
         cluster: What identifies the cluster, if that is known.
 
     Attributes:
-        versions: By kind, the resource version up to which the file is complete.
+        versions: By :func:`name_of` a kind, the resource version up to which the file is complete.
         interrupted: When the earlier recorder was last up to date; None for a new file.
         counts: The lines written since the file was opened, by kind.
 
@@ -95,7 +126,9 @@ class RecordingFile:
             if self._file.seek(0, os.SEEK_END):
                 self._resume(cluster)
             else:
-                self._write({"format": VERSION, "type": "HEADER", "time": time.time(), "cluster": cluster})
+                self._write(
+                    {"format": VERSION, "type": "HEADER", "time": time.time(), "cluster": cluster, "jobs": True}
+                )
             if path.is_file():  # one that existed has kept its mode
                 with suppress(OSError):  # a file system without modes
                     path.chmod(_PRIVATE)
@@ -145,10 +178,11 @@ class RecordingFile:
     def _apply(self, line: Json) -> None:
         self.versions |= line.get("versions", {})
         if found := line.get("object"):
+            kind = GroupKind.of(found)
             if line["type"] == "DELETED":
-                self._objects[found["kind"]].pop(key_of(found), None)
-            else:
-                self._objects[found["kind"]][key_of(found)] = _known(found)
+                self._objects[name_of(kind)].pop(key_of(found), None)
+            elif kind not in SUBMISSIONS or "spec" in found:  # a Job of version 0.5 has no spec, and is written again
+                self._objects[name_of(kind)][key_of(found)] = _known(found)
 
     def _write(self, line: Json) -> None:
         data = json.dumps({**line, "time": round(line["time"], 6)}, separators=(",", ":")).encode() + b"\n"
@@ -171,14 +205,16 @@ class RecordingFile:
 
         An earlier object of the same name is deleted first, as of ``since``.
         """
-        kind, key = manifest["kind"], key_of(manifest)
+        group_kind = GroupKind.of(manifest)
+        kind = name_of(group_kind)
+        key = key_of(manifest)
         versions = {} if change == "LISTED" else {kind: manifest["metadata"]["resourceVersion"]}
         with self._lock:
             known = self._objects[kind].get(key)
             if known is not None and known.uid != at(manifest, "metadata.uid"):
                 self._vanish(kind, key, since)
                 known = None
-            if kind in ("Pod", "Node") or is_needed(manifest):
+            if kind in ("Pod", "Node") or group_kind in _QUEUEING or is_needed(manifest):
                 reduced = _reduced(manifest, is_first=known is None)
                 if change == "DELETED" or _known(reduced) != known:
                     self._write({"type": change, "time": time.time(), "object": reduced, "versions": versions})
@@ -191,8 +227,10 @@ class RecordingFile:
                 self._vanish(kind, key, since)
 
     def _vanish(self, kind: str, key: Key, since: float) -> None:
-        meta = {"namespace": key[0], "name": key[1], "uid": self._objects[kind][key].uid}
-        self._write({"type": "DELETED", "time": since, "object": {"kind": kind, "metadata": picked(meta, meta)}})
+        known = self._objects[kind][key]
+        meta = {"namespace": key[0], "name": key[1], "uid": known.uid}
+        heading = known.heading or {"kind": kind, "metadata": picked(meta, meta)}
+        self._write({"type": "DELETED", "time": since, "object": heading})
 
     def advance(self, kind: str, version: str) -> None:
         """Note that the file is complete up to a resource version; "" if the kind must be listed again."""

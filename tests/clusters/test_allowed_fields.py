@@ -12,14 +12,16 @@ import pytest
 import ksched
 from ksched.common.files import packaged_json
 from ksched.live.kubectl import other_kinds
-from ksched.live.recorder import recorded_kinds
+from ksched.live.recorder import DISCOVERED_KINDS, recorded_kinds
 from ksched.live.recording_file import RecordingFile
 from ksched.objects import Node, Pod
 from ksched.traces.kubernetes.allowed_fields import FIELDS, allowed
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 from tests.clusters.dumps import random_dump
 from tests.clusters.test_dump_files import printed
 
-EXPORTED = [Node, Pod, *other_kinds()]
+EXPORTED = [(kind.API_VERSION, kind.KIND) for kind in (Node, Pod, *other_kinds())]
+RECORDED = [kind[:2] for kind in recorded_kinds()] + [(f"{group}/v1beta1", kind) for group, kind in DISCOVERED_KINDS]
 SCHEMA = packaged_json("ksched.serve.discovery", "openapi_v2.json.gz")["definitions"]
 TYPES = {
     (f"{kind['group']}/{kind['version']}".lstrip("/"), kind["kind"]): name
@@ -162,8 +164,11 @@ def canaries(schema, field=""):
 
 def filled(kind):
     """Fill an object with canaries. The schema lacks alpha and custom kinds, which get the fields of a Deployment."""
-    name = TYPES.get((kind.API_VERSION, kind.KIND), TYPES["apps/v1", "Deployment"])
-    return canaries({"$ref": name}) | {"apiVersion": kind.API_VERSION, "kind": kind.KIND}
+    name = TYPES.get(kind, TYPES["apps/v1", "Deployment"])
+    manifest = canaries({"$ref": name}) | {"apiVersion": kind[0], "kind": kind[1]}
+    if kind[1] == "Workload":
+        manifest["spec"]["podSets"] = [dict(manifest["spec"])]
+    return manifest
 
 
 def surviving(text):
@@ -189,7 +194,7 @@ def is_private(path):
 
 
 def test_a_snapshot_has_only_the_listed_fields(tmp_path, monkeypatch):
-    assert {kind.KIND for kind in EXPORTED} == set(FIELDS)
+    assert {kind for _, kind in (*EXPORTED, *KUEUE_CONFIGURATION)} == set(FIELDS)
     items = list(map(filled, EXPORTED))
     assert len(surviving(json.dumps(items)) - LISTED) > 500
     path = snapshot(items, tmp_path / "cluster.json", monkeypatch)
@@ -201,7 +206,7 @@ def test_a_recording_has_only_listed_fields_and_becomes_private_when_continued(t
     path = tmp_path / "recording.jsonl"
     for change in ("LISTED", "DELETED"):
         file = RecordingFile(path, None)
-        for kind in recorded_kinds():
+        for kind in RECORDED:
             file.change(change, filled(kind), 0)
         file.close()
         assert is_private(path)
@@ -241,7 +246,7 @@ def test_commands_answer_from_a_snapshot_as_from_the_full_dump(tmp_path, monkeyp
     dump.claiming("llm", ["apps-0", None], 2, model="a100")
     volumes = [{"name": "logs", "hostPath": {}}, {"name": "key", "secret": {}}, {"name": "tmp", "emptyDir": {}}]
     dump.deployment("web", [None], volumes=volumes)
-    full = {kind.KIND: filled(kind) for kind in EXPORTED}
+    full = {kind[1]: filled(kind) for kind in EXPORTED}
     dump.items = [planted(item, full[item["kind"]]) for item in dump.items]
     for folder in ("full", "snapshot"):
         (tmp_path / folder).mkdir()

@@ -9,10 +9,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+import yaml
 
 from ksched.live import recorder
 from ksched.live.recording_file import RecordingFile
-from ksched.objects import Node, Pod
 from ksched.traces import load_trace
 from ksched.traces.schema import EndState
 
@@ -169,6 +169,35 @@ def test_it_refuses_what_it_cannot_record_or_continue(cli):
 
 def test_the_role_in_the_guide_covers_exactly_what_is_read():
     guide = (Path(__file__).parents[2] / "docs/guides/cluster-history.md").read_text()
-    named = guide.partition("--resource=")[2].split()[0].split(",")
-    assert recorder.recorded_kinds()[:2] == [Node, Pod]
-    assert sorted(named) == sorted(kind.PLURAL for kind in recorder.recorded_kinds())
+    role = yaml.safe_load(guide.partition("kind: ClusterRole\n")[2].partition("```")[0])
+    named = {(group, name) for rule in role["rules"] for group in rule["apiGroups"] for name in rule["resources"]}
+    read = {(kind.group_kind.group, kind.plural) for kind in recorder.recorded_kinds()}
+    assert named == read | {(kind.group, kind.plural) for kind in recorder.DISCOVERED_KINDS}
+
+
+def test_the_first_list_survives_an_expired_continue_token(cli):
+    listed("pods", "1", pod("stays"), pod("goes"), **{"continue": "old"})
+    Path("pods_limit_500_continue_old.error").write_text("Error from server (Expired): continue parameter is too old")
+    answer("pods_", {"metadata": {"resourceVersion": "2"}, "items": [pod("stays"), pod("last")]})
+    assert record(cli, "0").code == 0
+    assert lines("Pod") == [("LISTED", "stays"), ("LISTED", "goes"), ("LISTED", "last"), ("DELETED", "goes")]
+
+
+def test_it_discovers_kueue_and_names_what_it_cannot_read(cli):
+    assert "warning" not in record(cli, "0").err
+    served = {"v1beta1": ["workloads", "clusterqueues", "localqueues"], "v1alpha1": ["workloads", "topologies"]}
+    versions = [{"groupVersion": f"kueue.x-k8s.io/{version}"} for version in served]
+    answer("apis", {"groups": [{"name": "kueue.x-k8s.io", "versions": versions}]})
+    for version, names in served.items():
+        answer(version, {"resources": [{"name": name} for name in names]})
+    for name in ("workloads", "topologies"):
+        listed(name, "1", {"metadata": {"name": "a"}})
+    Path("clusterqueues_limit_500.error").write_text(FORBIDDEN)
+    Path("localqueues_limit_500.error").write_text("Error from server: conversion webhook failed")
+    warnings = record(cli, "0").err
+    assert '{apiGroups: ["kueue.x-k8s.io"], resources: [clusterqueues], verbs: [get, list, watch]}' in warnings
+    assert "without ResourceFlavor:" in warnings
+    assert "localqueues cannot be read" in warnings
+    text = Path("r.jsonl").read_text()
+    assert 'v1beta1","kind":"Workload"' in text
+    assert 'v1alpha1","kind":"Topology"' in text

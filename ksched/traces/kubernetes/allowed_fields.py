@@ -77,9 +77,12 @@ ANNOTATIONS = (
     "kueue.x-k8s.io/pod-group-total-count",
     *(f"kueue.x-k8s.io/podset-{name}-topology" for name in ("preferred", "required", "unconstrained")),
     *(f"kueue.x-k8s.io/podset-slice-{name}" for name in ("required-topology", "required-topology-constraints", "size")),
+    "kueue.x-k8s.io/workload",
+    "pod-group-name",
     *(f"pv.kubernetes.io/{name}" for name in ("bind-completed", "bound-by-controller", "provisioned-by")),
     "resource.kubernetes.io/extended-resource-claim",
     "resource.kubernetes.io/pod-claim-name",
+    "scheduling.k8s.io/group-name",
     "storage.alpha.kubernetes.io/migrated-plugins",
     "storageclass.beta.kubernetes.io/is-default-class",
     "storageclass.kubernetes.io/is-default-class",
@@ -229,12 +232,13 @@ _POD_STATUS = _fields(
     resourceClaimStatuses=_POD_CLAIM,
     resources=_RESOURCES,
 )
+_POD_TEMPLATE = _fields(metadata=_METADATA, spec=_POD_SPEC)
 _WORKLOAD_SPEC = _fields(
     "replicas minReadySeconds paused podManagementPolicy serviceName "
     "activeDeadlineSeconds backoffLimit completionMode completions manualSelector parallelism suspend",
     ordinals=_fields("start"),
     selector=_SELECTOR,
-    template=_fields(metadata=_METADATA, spec=_POD_SPEC),
+    template=_POD_TEMPLATE,
     volumeClaimTemplates=_fields(metadata=_METADATA, spec=_VOLUME_CLAIM),
     **_each("strategy updateStrategy", _fields("type", rollingUpdate=_fields("maxSurge maxUnavailable partition"))),
 )
@@ -259,6 +263,31 @@ _GROUP = _fields(
     resourceClaims=_POD_CLAIM,
     schedulingConstraints=_fields(topology=_fields("key")),
     **_each("policy schedulingPolicy", _fields(basic={}, gang=_fields("minCount"))),
+)
+
+# -- Kueue ----------------------------------------------------------------------------------------------------
+
+_KUEUE_WORKLOAD = _fields(
+    "active priority priorityClassName priorityClassSource queueName",
+    podSets=_fields("name count minCount", template=_POD_TEMPLATE),
+    priorityClassRef=_fields("group kind name"),
+)
+_QUOTAS = _fields(
+    fairSharing=_fields("weight"),
+    resourceGroups=_fields(
+        "coveredResources", flavors=_fields("name", resources=_fields("name nominalQuota borrowingLimit lendingLimit"))
+    ),
+)
+_CLUSTER_QUEUE = _QUOTAS | _fields(
+    "admissionChecks cohort cohortName queueingStrategy stopPolicy",
+    admissionChecksStrategy=_fields(admissionChecks=_fields("name onFlavors")),
+    admissionScope=_fields("admissionMode"),
+    concurrentAdmissionPolicy=_fields(migration=_fields("mode")),
+    flavorFungibility=_fields("preference whenCanBorrow whenCanPreempt"),
+    namespaceSelector=_SELECTOR,
+    preemption=_fields(
+        "reclaimWithinCohort withinClusterQueue", borrowWithinCohort=_fields("policy maxPriorityThreshold")
+    ),
 )
 
 # -- devices --------------------------------------------------------------------------------------------------
@@ -330,8 +359,21 @@ _BODIES = {
             "currentHealthy desiredHealthy disruptionsAllowed expectedPods observedGeneration", disruptedPods=_MAP
         ),
     ),
-    "PodGroup": _fields(spec=_GROUP | _fields("minMember scheduleTimeoutSeconds", minResources=_MAP)),
-    "Workload": _fields(spec=_each("podGroups podGroupTemplates", _GROUP)),
+    "PodGroup": _fields(
+        spec=_GROUP | _fields("minMember queue scheduleTimeoutSeconds", minResources=_MAP), status=_fields("phase")
+    ),
+    "Workload": _fields(
+        spec=_each("podGroups podGroupTemplates", _GROUP) | _KUEUE_WORKLOAD,
+        status=_fields(admission=_fields("clusterQueue"), conditions=_CONDITION),
+    ),
+    "ClusterQueue": _fields(spec=_CLUSTER_QUEUE),
+    "Cohort": _fields(spec=_QUOTAS | _fields("parent parentName")),
+    "LocalQueue": _fields(spec=_fields("clusterQueue stopPolicy", fairSharing=_fields("weight"))),
+    "ResourceFlavor": _fields(
+        spec=_fields("topologyName", nodeLabels=_MAP, nodeTaints=_TAINT, tolerations=_TOLERATION)
+    ),
+    "Topology": _fields(spec=_fields(levels=_fields("nodeLabel"))),
+    "WorkloadPriorityClass": _fields("value"),
     "Service": _fields(spec=_fields("ipFamilies", ports=_fields("name port protocol targetPort"), selector=_MAP)),
     "LimitRange": _fields(
         spec=_fields(limits=_fields("type") | _each("default defaultRequest max maxLimitRequestRatio min", _MAP))
@@ -379,4 +421,4 @@ _BODIES = {
     ),
 }
 FIELDS = {kind: _OBJECT | body for kind, body in _BODIES.items()}
-"""The rule of each kind."""
+"""The rule of each kind. Kinds of one name in several API groups share a rule."""

@@ -22,6 +22,8 @@ class GroupKind(NamedTuple):
     @property
     def plural(self) -> str:
         """The name of its resource."""
+        if self.kind.endswith("y"):
+            return self.kind.lower()[:-1] + "ies"
         return self.kind.lower() + ("es" if self.kind.endswith("s") else "s")
 
 
