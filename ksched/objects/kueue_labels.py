@@ -17,6 +17,8 @@ MANAGED: Final = "kueue.x-k8s.io/managed"
 """Marks a pod that Kueue admits itself, rather than as part of a Job."""
 SOURCE_NAMESPACE: Final = "ksched.dev/namespace"
 """Label of a trace's pods that come from a cluster with Kueue: the namespace that they had there."""
+WORKLOAD_PRIORITY: Final = "ksched.dev/workload-priority"
+"""Annotation of such pods: the priority that their Workload had. It counts unless their priority class is known."""
 
 Owners = Mapping[tuple[str, str, str], KubeObject]
 """Workloads by kind, namespace and name."""

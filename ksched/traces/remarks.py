@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ksched.common import nouns
 from ksched.traces.dependencies import dependency_warnings
+from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.schema import REPEATED_BY_RUNS, UNKNOWN_RUN, WARNING, ReplayMode
@@ -23,6 +24,8 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
         "max_per_rack": int(valid(workloads, "max_per_rack").sum()),
         "table pod_events": rows.get("pod_events", 0),
     }
+    if is_cluster(trace):  # its interruptions are outcomes, which a replay produces itself
+        del found["earlier attempts"]
     if mode == "inflate":
         found["gangs (gang_min)"] = gang_count(trace)
     if mode != "timestamp":

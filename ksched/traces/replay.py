@@ -21,7 +21,7 @@ from ksched.traces.kubernetes.recorded import Origin, as_recorded, is_cluster, o
 from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
 from ksched.traces.pod_metadata import PodMetadata, label_text
-from ksched.traces.schema import ReplayMode
+from ksched.traces.schema import EndState, ReplayMode
 from ksched.traces.specs import object_name, priority_classes, shapes_of, us_to_ns
 from ksched.traces.times import cut_off, daemon_rows, first_submission, services
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
@@ -464,8 +464,17 @@ class _Submissions:
         trace, rows = work.trace, work.rows
         pods, where, origin = trace.pods, trace.where, first_submission(trace)
         censored, seen = cut_off(trace)
-        censored &= work.run < 0
-        run = us_to_ns(np.where(censored, seen, work.run), where)[rows]
+        run_us = work.run
+        self._is_lost = np.zeros(trace.workloads.num_rows, dtype=bool)
+        """By workload, whether its cluster interrupted a pod and did not replace it. Then no Job may replace it."""
+        if work.origins is not None:
+            # The earlier attempts of a history were interrupted, so they give only a lower bound.
+            seen = np.maximum(seen, run_us)
+            run_us = np.where(valid(pods, "run_us"), run_us, -1)
+            is_evicted = column(pods, "end_state")[rows] == EndState.EVICT.value
+            self._is_lost[work.workload_row[rows[is_evicted]]] = True
+        censored &= run_us < 0
+        run = us_to_ns(np.where(censored, seen, run_us), where)[rows]
         end, has_end = us_to_ns(column(pods, "t_end") - origin, where)[rows], valid(pods, "t_end")[rows]
         submit = us_to_ns(work.submit - origin, where)[rows]
         self.dependencies = dependencies(trace)
@@ -532,11 +541,11 @@ class _Submissions:
         work, workloads = self.work, self._workload[chunk]
         names, shapes = work.workload_names(workloads), work.shapes.code[self._row[chunk]]
         columns = [shapes, work.service[workloads], self._part[chunk], work.siblings[workloads]]
-        columns += [self._start[chunk], self._stop[chunk], self._row[chunk]]
+        columns += [self._start[chunk], self._stop[chunk], self._row[chunk], self._is_lost[workloads]]
         groups = zip(names, work.metadata.of_many(workloads, names), *(each.tolist() for each in columns), strict=True)
-        for name, (labels, written), shape, is_service, part, siblings, start, stop, row in groups:
+        for name, (labels, written), shape, is_service, part, siblings, start, stop, row, is_lost in groups:
             origin = work.origin(row)
-            is_bare = bare or (is_service and origin is not None)
+            is_bare = bare or is_lost or (is_service and origin is not None)
             if part and not is_bare:
                 written[JOB_ANNOTATION] = name
                 name = f"{name}-part-{part}"

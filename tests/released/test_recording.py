@@ -10,7 +10,7 @@ from tests.released.imported_traces import placements
 FOLDER = Path(__file__).parent / "0.5.0" / "imported"
 COLUMNS = {
     "nodes": ["name", "cpu_milli", "memory_b", "labels", "t_add", "t_remove"],
-    "pods": ["name", "cpu_milli", "node_id", "t_submit", "t_start", "t_end", "end_state"],
+    "pods": ["name", "cpu_milli", "node_id", "t_start", "t_end", "end_state"],
 }
 
 
@@ -20,6 +20,9 @@ def test_a_stored_recording_is_imported_and_replayed_as_it_was(tmp_path):
     now = ksched.load_trace("recording", data=FOLDER / "recording.jsonl")
     for table, columns in COLUMNS.items():
         assert now.table(table).select(columns).to_pylist() == then.table(table).select(columns).to_pylist()
+    # The pods of a Job now arrive together, and not milliseconds apart.
+    assert now.pods["t_submit"].to_pylist() == pytest.approx(then.pods["t_submit"].to_pylist(), abs=100_000)
+    assert any("0.5.0 began this recording" in note for note in now.notes)
     assert any("gap" in note for note in now.notes)
     ksched.traces.write_trace(now, tmp_path / "recording")
     replayed = placements(tmp_path / "recording", tmp_path)

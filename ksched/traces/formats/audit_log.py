@@ -36,19 +36,29 @@ from ksched.traces.kubernetes.log_lines import (
     reordered,
     sorted_on_disk,
 )
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
 from ksched.traces.kubernetes.states import END_STATES
 from ksched.traces.trace import Trace
 
 CHANGES = ("create", "update", "patch", "delete", "deletecollection")
 LEVEL = "audit pods, pods/binding, pods/status, pods/eviction, nodes and nodes/status at level RequestResponse"
-_RESOURCES = {model.PLURAL: model for model in MODELS.values() if model.KIND in (*KINDS, "Pod", "Node")}
+_BUILT_IN = {
+    model.PLURAL: GroupKind(model.API_VERSION.rpartition("/")[0], model.KIND)
+    for model in MODELS.values()
+    if model.KIND in (*KINDS, "Pod", "Node")
+}
+_RESOURCES: dict[tuple[str | None, str], GroupKind] = {
+    **{(group, plural): kind for plural, kind in _BUILT_IN.items() for group in (None, kind.group)},
+    **{(kind.group, kind.plural): kind for kind in (*SUBMISSIONS, *KUEUE_CONFIGURATION)},
+}
+"""By API group and resource."""
 _SUBRESOURCES = (None, "", "status", "binding", "eviction", "resize")
 _TIME_KEY = b'"requestReceivedTimestamp"'
 _TIME = re.compile(rb'\s*:\s*"([^"]+)"')
 _NEEDED = (
     re.compile(rb'"verb"\s*:\s*"(?:%b)"' % "|".join(CHANGES).encode()),
-    re.compile(rb'"resource"\s*:\s*"(?:%b)"' % "|".join(_RESOURCES).encode()),
+    re.compile(rb'"resource"\s*:\s*"(?:%b)"' % "|".join(sorted({plural for _, plural in _RESOURCES})).encode()),
     re.compile(rb'"ResponseComplete"'),
 )
 """A line that lacks one of these is skipped without being parsed."""
@@ -97,15 +107,20 @@ def _is_log(path: Path, initial: Path | None) -> bool:
     return path.is_file() and path.suffix not in (".yaml", ".yml") and not is_initial
 
 
+def _kind_of(event: Mapping[str, Any]) -> GroupKind | None:
+    """Return the kind that an event concerns, if a trace reads it."""
+    reference = event.get("objectRef") or {}
+    group = reference.get("apiGroup") or GroupKind.of(event.get("responseObject") or {}).group or None
+    return _RESOURCES.get((group, reference.get("resource", "")))
+
+
 def _is_change(event: Mapping[str, Any]) -> bool:
     """Return whether an event is a successful change of an object that a trace reads."""
     reference = event.get("objectRef") or {}
-    model = _RESOURCES.get(reference.get("resource", ""))
     return (
         event.get("stage") == "ResponseComplete"
         and event.get("verb") in CHANGES
-        and model is not None
-        and reference.get("apiGroup") in (None, model.API_VERSION.rpartition("/")[0])
+        and _kind_of(event) is not None
         and reference.get("subresource") in _SUBRESOURCES
         and (event.get("responseStatus") or {}).get("code", 200) < 300
     )
@@ -204,7 +219,7 @@ class _Log:
         return history
 
     def _add_snapshot(self, history: History, time: float) -> None:
-        """Add the unknown nodes and pods that existed at this time. The snapshot may be younger than the log."""
+        """Add the unknown objects that existed at this time. The snapshot may be younger than the log."""
         younger = []
         for found in self._snapshot:
             if seconds(found["metadata"].get("creationTimestamp")) >= math.floor(time):
@@ -213,6 +228,8 @@ class _Log:
                 continue
             elif found["kind"] == "Node":
                 history.nodes.update(time, found)
+            elif found["kind"] != "Pod":
+                history.submissions.update(time, found)
             else:
                 history.find_pod(time, found)
                 history.update_pod(time, found)
@@ -222,32 +239,49 @@ class _Log:
 
     def _take(self, history: History, time: float, event: Mapping[str, Any]) -> None:
         reference, verb, answer = event["objectRef"], event["verb"], event.get("responseObject") or {}
-        model, request = _RESOURCES[reference["resource"]], event.get("requestObject")
+        kind = _kind_of(event)
+        assert kind is not None
+        request = event.get("requestObject")
         request = request if isinstance(request, dict) else {}
-        whole = answer if answer.get("kind") == model.KIND else None
+        whole = answer if answer.get("kind") == kind.kind else None
         if verb == "deletecollection":
-            self._delete_collection(history, time, event)
-        elif model.KIND == "Pod":
+            self._delete_collection(history, time, event, kind)
+        elif kind.kind == "Pod":
             self._pod(history, time, event, request, whole)
-        elif model.KIND == "Node":
+        elif kind.kind == "Node":
             name = reference.get("name") or at(whole or request, "metadata.name")
             self._node(history, time, verb, name, request, whole)
+        elif kind in SUBMISSIONS:
+            self._submission(history, time, event, kind, whole)
         elif whole:
             history.record.objects.add(whole)
 
-    def _delete_collection(self, history: History, time: float, event: Mapping[str, Any]) -> None:
+    def _delete_collection(self, history: History, time: float, event: Mapping[str, Any], kind: GroupKind) -> None:
         reference, answer = event["objectRef"], event.get("responseObject") or {}
-        model = _RESOURCES[reference["resource"]]
         for item in answer.get("items") or ():
-            deleted = {**item, "apiVersion": model.API_VERSION, "kind": model.KIND}
+            deleted = {"apiVersion": answer.get("apiVersion", "v1"), **item, "kind": kind.kind}
             own = {**reference, "name": item["metadata"]["name"]}
             self._take(history, time, {"verb": "delete", "objectRef": own, "responseObject": deleted})
-        if "items" in answer or model.KIND not in ("Pod", "Node"):
+        if "items" in answer or kind.kind not in ("Pod", "Node"):
             return
-        if model.KIND == "Pod" and "Selector=" not in event.get("requestURI", "Selector="):
+        if kind.kind == "Pod" and "Selector=" not in event.get("requestURI", "Selector="):
             history.delete_namespace(time, reference["namespace"])
         else:
             self._drops[f"deletecollection without the deleted objects: {LEVEL}"] += 1
+
+    def _submission(
+        self, history: History, time: float, event: Mapping[str, Any], kind: GroupKind, whole: Json | None
+    ) -> None:
+        named = {"kind": kind.kind, "metadata": picked(event["objectRef"], ("namespace", "name"))}
+        if whole is None and event["verb"] == "update" and at(event, "requestObject.kind") == kind.kind:
+            whole = event["requestObject"]
+        if whole is not None:
+            history.submissions.update(time, whole, is_creation=event["verb"] == "create")
+        elif event["verb"] == "create":
+            text = f"{kind.kind}s are logged without their specs, so the waits before their first pods are missing"
+            history.record.warn("no-submissions", text, hint=f"audit {kind.plural} at level RequestResponse")
+        if event["verb"] == "delete":
+            history.submissions.delete(time, whole or named)
 
     def _node(self, history: History, time: float, verb: str, name: str, request: Json, whole: Json | None) -> None:
         known = history.nodes.state(name)
@@ -290,14 +324,15 @@ class _Log:
 
 
 def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
-    """Return the nodes and unfinished pods of a snapshot, and give its other objects to ``record``."""
+    """Return the nodes, submissions and unfinished pods of a snapshot, and give its other objects to ``record``."""
     manifests = [found.to_dict() for found in read_dump(DumpFiles([path]), record)]
     for kind in ("Node", "Pod"):
         if not any(found["kind"] == kind for found in manifests):
             raise InputError(f"holds no {kind}s", where=str(path), hint=EXPORT)
     for found in manifests:
         record.objects.add(found)
-    return [one for one in manifests if one["kind"] in ("Node", "Pod") and at(one, "status.phase") not in END_STATES]
+    followed = (one for one in manifests if one["kind"] in ("Node", "Pod") or GroupKind.of(one) in SUBMISSIONS)
+    return [one for one in followed if at(one, "status.phase") not in END_STATES]
 
 
 def audit_format(initial: Path | None = None) -> TraceFormat:

@@ -20,14 +20,20 @@ from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
-from ksched.traces.kubernetes.history import History, dated
+from ksched.traces.kubernetes.history import History
 from ksched.traces.kubernetes.log_lines import TORN, is_torn, numbered_lines, reading
+from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json
+from ksched.traces.kubernetes.states import dated
 from ksched.traces.trace import Trace
 
 VERSION = "ksched.dev/recording/v1"
 """The value of ``format`` in the header."""
 _HINT = "expected a file that `ksched record` wrote"
+_NO_SUBMISSIONS = (
+    "ksched 0.5.0 began this recording, so it lacks Kueue's objects, PodGroups, the sizes of Jobs and the causes of "
+    "evictions: waits in queues, gangs and jobs that were never admitted may be missing; record a new file"
+)
 reading_line = partial(reading, what="a line of a recording", hint=_HINT)
 
 
@@ -58,6 +64,8 @@ def _read(path: Path, variant: str) -> Trace:
             history.end = max(history.end, time)
             if line["type"] == "GAP":
                 gaps[float(line["since"])] = caught_up = time
+            elif line["type"] == "HEADER" and not line.get("jobs"):
+                history.record.warn("no-submissions", _NO_SUBMISSIONS)
             elif line["type"] not in ("HEADER", "MARK"):
                 _take(history, time, line, caught_up)
     if history is None or not history.record.pods:
@@ -88,6 +96,10 @@ def _take(history: History, time: float, line: Mapping[str, Any], caught_up: flo
         if deleted < (time if change == "LISTED" else caught_up):
             time = dated(time, deleted)
         history.update_pod(time, found, is_deletion=change == "DELETED")
+    elif GroupKind.of(found) in SUBMISSIONS and change != "DELETED":
+        history.submissions.update(time, found, is_creation=change == "ADDED")
+    elif GroupKind.of(found) in SUBMISSIONS:
+        history.submissions.delete(time, found)
     elif change != "DELETED":
         history.record.objects.add(found)
 

@@ -55,7 +55,7 @@ from ksched.traces.schema import (
 from ksched.traces.trace import Trace, column, valid, with_column
 
 _UNITS = {"cpu": "milli", "memory": "bytes", "disk": "bytes"}
-_NODE_BOUND = ("DaemonSet", "Node")
+NODE_BOUND = ("DaemonSet", "Node")
 _MOST_NAMES = 10
 _CORRECT = "correct this object, or remove it from the input"
 
@@ -66,11 +66,31 @@ def seconds(time: str | None) -> float:
 
 
 @dataclass(slots=True)
+class RecordedJob:
+    """What a history knows of a job beyond its pods.
+
+    Attributes:
+        kind: The kind of object that its user created.
+        labels: Its labels for Kueue, as in a job table.
+        is_finite: Whether it runs for a time, even if its pods would restart for ever, as those of Ray do.
+    """
+
+    kind: str
+    queue: str | None = None
+    labels: str | None = None
+    gang_min: int = 1
+    is_finite: bool = False
+
+
+_UNKNOWN_JOB = RecordedJob("")
+
+
+@dataclass(slots=True)
 class RecordedPod:
     """One pod. A reader sets the fields from ``submit`` on, in Unix seconds; equal pods share the other fields.
 
-    ``state`` is pending, running, finished, failed or killed. A pod that was deleted before it got a node has an
-    ``end`` and no ``start``. ``job`` replaces the name of its workload. ``disruption`` is the reason of
+    ``state`` is pending, running, finished, failed, killed, evicted or node_fail. A pod that was deleted before it got
+    a node has an ``end`` and no ``start``. ``job`` replaces the name of its workload. ``disruption`` is the reason of
     its condition DisruptionTarget.
     """
 
@@ -85,6 +105,14 @@ class RecordedPod:
     state: str | None = None
     job: str | None = None
     disruption: str | None = None
+    submitted: RecordedJob | None = None
+    replica: int | None = None
+    """A number that the attempts of one replica share."""
+    attempt: int = 0
+    run: float | None = None
+    """Its run time, if that is not from its start to its end; NaN if it is unknown."""
+    is_older: bool = False
+    """Whether it was submitted before the history began."""
 
 
 class ClusterRecord:
@@ -127,7 +155,7 @@ class ClusterRecord:
         if claims:
             spec["resourceClaims"] = list(claims)
         node = given.get("nodeName")
-        if at(metadata, "owner.kind") in _NODE_BOUND:
+        if at(metadata, "owner.kind") in NODE_BOUND:
             spec, node = unpinned(spec), target_node(given)
         elif pinned and node:
             spec = only_on(spec, {"key": "metadata.name", "operator": "In", "values": [node]}, "matchFields")
@@ -141,9 +169,13 @@ class ClusterRecord:
         self.pods.append(pod)
         for warning, constraint in dropped_fields(manifest):
             self._warn_of_fields("dropped-pod-field", [warning])
-            if constraint and at(metadata, "owner.kind") not in _NODE_BOUND:
+            if constraint and at(metadata, "owner.kind") not in NODE_BOUND:
                 self.note_unmodelled(node, f"{constraint} of pod {metadata['namespace']}/{name} (not modelled)")
         return pod
+
+    def shared_spec(self, spec: Json) -> Json:
+        """Return the one object for reduced specs that equal this one."""
+        return self._specs.setdefault(canonical(spec), spec)
 
     def place(self, kind: str, namespace: str, name: str) -> str:
         """Name a node or pod for an error, with its file if that is known."""
@@ -243,7 +275,7 @@ class _Builder:
         """The Kubernetes kind and the trace's kind, by the name of a workload."""
         self._examples: dict[str, str] = {}
         """By the metadata of a DaemonSet's template, the name of a pod that has it."""
-        self._pods = [*self._daemons(), *(pod for pod in record.pods if self._owner(pod) not in _NODE_BOUND)]
+        self._pods = [*self._daemons(), *(pod for pod in record.pods if self._owner(pod) not in NODE_BOUND)]
 
     def _owner(self, pod: RecordedPod) -> str | None:
         kind: str | None = at(self._metadata[pod.metadata], "owner.kind")
@@ -255,7 +287,7 @@ class _Builder:
         """Yield a pod for each template of the DaemonSets and static pods, which lasts as long as they did."""
         groups: defaultdict[tuple[str, str, bool], list[RecordedPod]] = defaultdict(list)
         for pod in self._record.pods:
-            if (kind := self._owner(pod)) in _NODE_BOUND:
+            if (kind := self._owner(pod)) in NODE_BOUND:
                 meta = self._metadata[pod.metadata]
                 name = pod.name.removesuffix(f"-{pod.node}") if kind == "Node" else meta["owner"]["name"]
                 groups[meta["namespace"], name, kind == "Node"].append(pod)
@@ -288,10 +320,12 @@ class _Builder:
         """Name a pod's workload, and note its kind."""
         meta, owner = self._metadata[pod.metadata], self._owner(pod)
         kind, name = self._objects.workload_of(meta, pod.name)
+        submitted = pod.submitted or RecordedJob(kind)
+        kind = submitted.kind
         job = pod.job or f"{meta['namespace']}/{name}"
         if self._kinds.get(job, (kind,))[0] != kind:
             job = f"{job} ({kind})"
-        is_service = owner in SERVICE_OWNERS or (pod.restarts and pod.state != "finished")
+        is_service = owner in SERVICE_OWNERS or (pod.restarts and pod.state != "finished" and not submitted.is_finite)
         role = WorkloadKind.DAEMON if owner == "DaemonSet" else WorkloadKind.SERVICE if is_service else WorkloadKind.JOB
         self._kinds.setdefault(job, (kind, role))
         return job
@@ -412,11 +446,19 @@ class _Builder:
         columns["tenant"] = [self._metadata[pod.metadata]["namespace"] for pod in pods]
         columns |= {name: [spec.requests[name] for spec in specs] for name in specs[0].requests}
         columns["priority"] = [spec.priority for spec in specs]
-        columns |= {name: [queues.get(pod.metadata, {}).get(name) for pod in pods] for name in ("queue", "labels")}
+        submitted = [pod.submitted or _UNKNOWN_JOB for pod in pods]
+        for name in ("queue", "labels"):
+            of_pods = (queues.get(pod.metadata, {}).get(name) for pod in pods)
+            columns[name] = [getattr(job, name) or own for job, own in zip(submitted, of_pods, strict=True)]
+        columns["task"] = [row if pod.replica is None else pod.replica for row, pod in enumerate(pods)]
+        if any(pod.attempt for pod in pods):
+            columns["attempt"] = [pod.attempt for pod in pods]
+        if any(job.gang_min > 1 for job in submitted):
+            columns["gang_min"] = [job.gang_min for job in submitted]
         jobs = pd.DataFrame(columns).dropna(axis="columns", how="all")
         if "labels" in jobs:  # the other pods need no quota, although they have a tenant
             jobs["labels"] = jobs["labels"].fillna(f"{SOURCE_NAMESPACE}=" + jobs["tenant"])
-        return jobs.assign(task=jobs.groupby("job").cumcount())
+        return jobs
 
     def _pod_tables(self, pods: pa.Table, specs: Sequence[SpecColumns]) -> dict[str, pa.Table]:
         rows = column(pods, "pod_id")
@@ -424,6 +466,7 @@ class _Builder:
             text: number for number, text in enumerate(dict.fromkeys(filter(None, (s.template for s in specs))))
         }
         for name, values in (
+            ("censor_left", pa.array([pod.is_older for pod in self._pods])),
             ("name", pa.array([pod.name for pod in self._pods])),
             ("metadata", pa.array([pod.metadata for pod in self._pods]).dictionary_encode()),
             ("containers", pa.array([spec.containers for spec in specs]).dictionary_encode()),
@@ -432,8 +475,14 @@ class _Builder:
             ("spec_ref", pa.array([templates.get(spec.template or "") for spec in specs], pa.int32())),
         ):
             pods = with_column(pods, name, values.take(rows))
-        never_ran = np.array([pod.state == "pending" for pod in self._pods])[rows]
-        pods = with_column(pods, "run_us", pa.array(column(pods, "run_us"), mask=never_ran | ~valid(pods, "run_us")))
+        run_us = np.where(valid(pods, "run_us"), column(pods, "run_us"), np.nan)
+        for position, row in enumerate(rows.tolist()):
+            pod = self._pods[row]
+            if pod.state == "pending":
+                run_us[position] = np.nan
+            elif pod.run is not None:
+                run_us[position] = np.rint(pod.run * 1e6)
+        pods = with_column(pods, "run_us", pa.array(np.nan_to_num(run_us).astype(np.int64), mask=np.isnan(run_us)))
         return {
             "pods": pods,
             "templates": table_of(TEMPLATES, {"spec_ref": range(len(templates)), "spec": [*templates]}),

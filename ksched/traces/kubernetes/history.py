@@ -1,51 +1,42 @@
-"""Turn the changes of a cluster's pods and nodes into a trace. Audit logs and recordings share these rules.
+"""Turn the changes of a cluster's objects into a trace. Audit logs and recordings share these rules.
 
 - A pod is submitted when it is created and starts when it is bound. One that is older than the history is submitted at
   its beginning.
 - It ends when its containers finished, or else with the last step of its deletion, since it holds its node until the
   kubelet has stopped it. A pod that is deleted while pending never ran.
 - Pods are identified by their uids, because a StatefulSet reuses names.
+
+:mod:`ksched.traces.kubernetes.history_jobs` then makes jobs of the pods.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from ksched.errors import InputError
-from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.objects.wellknown import COMPLETION_INDEX
+from ksched.traces.kubernetes.attempts import ObservedPod
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.history_jobs import HistoryJobs
 from ksched.traces.kubernetes.node_history import NodeHistory
-from ksched.traces.kubernetes.reduction import at, has_restricting_volumes, namespace_of
+from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.reduction import at, namespace_of
 from ksched.traces.kubernetes.states import (
     END_STATES,
+    RESOLUTION_S,
+    as_member,
     bound_at,
+    dated,
     disruption_of,
     finished_at,
     requests_of,
 )
+from ksched.traces.kubernetes.submissions import Links, Submissions
 from ksched.traces.trace import Trace
 
 Manifest = Mapping[str, Any]
-_RESOLUTION_S = 2
-"""Objects have timestamps in whole seconds, so the time of an event that is this close to one is more precise."""
-
-
-def dated(time: float, stamp: float) -> float:
-    """Return when a change that was observed at ``time`` happened, given the object's own ``stamp`` or NaN."""
-    return stamp if abs(time - stamp) > _RESOLUTION_S else time
-
-
-@dataclass(slots=True)
-class _Pod:
-    """A pod's row. Its end can still move until it ``is_closed``."""
-
-    row: RecordedPod
-    uid: str | None
-    created: float
-    requests: int
-    is_closed: bool = False
 
 
 class History:
@@ -59,22 +50,25 @@ class History:
         self.begin = self.end = begin
         self.drops: Counter[str] = Counter()
         self.has_older = False
-        self._by_uid: dict[str, _Pod] = {}
-        self._by_name: dict[tuple[str, str], _Pod] = {}
-        self._all: list[_Pod] = []
+        self._by_uid: dict[str, ObservedPod] = {}
+        self._by_name: dict[tuple[str, str], ObservedPod] = {}
+        self._all: list[ObservedPod] = []
         self._bindings: dict[tuple[str, str], tuple[float, str | None]] = {}
         """Those of pods that are not known yet."""
         self.nodes = NodeHistory(begin)
+        self.submissions = Submissions()
 
     # -- pods -------------------------------------------------------------------------------------------------
 
     def knows(self, manifest: Manifest) -> bool:
-        """Return whether this pod or node has appeared."""
+        """Return whether this pod, node or submission has appeared."""
         if manifest.get("kind") == "Node":
             return manifest["metadata"]["name"] in self.nodes
+        if GroupKind.of(manifest) in SUBMISSIONS:
+            return self.submissions.find(manifest) is not None
         return self._find(manifest) is not None
 
-    def _find(self, manifest: Manifest) -> _Pod | None:
+    def _find(self, manifest: Manifest) -> ObservedPod | None:
         uid = manifest["metadata"].get("uid")
         found = self._by_uid.get(uid) or self._by_name.get(_key(manifest))
         return None if found is None or (uid and found.uid and uid != found.uid) else found
@@ -101,20 +95,27 @@ class History:
             bound = bound_at(manifest)
             row.start, row.node = max(min(bound, time), row.submit) if bound > row.submit else row.submit, node
 
-    def _add(self, manifest: Manifest, submit: float, *, pinned: bool) -> _Pod:
+    def _add(self, manifest: Manifest, submit: float, *, pinned: bool) -> ObservedPod:
         key, meta = _key(manifest), manifest["metadata"]
         if wrong := [label for label, value in (meta.get("labels") or {}).items() if not isinstance(value, str)]:
             raise InputError(f"Pod: metadata.labels.{wrong[0]}: must be a string")
         if (earlier := self._by_name.get(key)) is not None:  # a name is free only when its pod is gone
             self._end(earlier, min(submit, earlier.row.end or submit), earlier.row.state or "killed")
             earlier.is_closed = True
-        row, created = self.record.add_pod(manifest, submit, pinned=pinned), seconds(meta.get("creationTimestamp"))
-        pod = _Pod(row, meta.get("uid"), created if created < submit else submit, hash(repr(requests_of(manifest))))
+        row = self.record.add_pod(as_member(manifest), submit, pinned=pinned)
+        stamp = seconds(meta.get("creationTimestamp"))
+        is_older = stamp < submit == self.begin and not pinned
+        created = stamp if is_older else submit
+        index = (meta.get("annotations") or {}).get(COMPLETION_INDEX) or (meta.get("labels") or {}).get(
+            COMPLETION_INDEX
+        )
+        requests = hash(repr(requests_of(manifest)))
+        pod = ObservedPod(row, meta.get("uid"), created, requests, Links.of(manifest), index)
         self._by_name[key] = pod
         self._all.append(pod)
         if pod.uid:
             self._by_uid[pod.uid] = pod
-        if (binding := self._bindings.pop(key, None)) and binding[0] > submit - _RESOLUTION_S:
+        if (binding := self._bindings.pop(key, None)) and binding[0] > submit - RESOLUTION_S:
             row.start, row.node = max(binding[0], submit), binding[1]
         return pod
 
@@ -142,7 +143,7 @@ class History:
             is_stopped = was_deleted or (row.restarts and phase == "Succeeded") or phase not in END_STATES
             finished = finished_at(manifest)
             is_held = is_deletion and row.restarts and is_stopped
-            is_plausible = finished > (row.start or row.submit) - _RESOLUTION_S
+            is_plausible = finished > (row.start or row.submit) - RESOLUTION_S
             end = dated(time, finished) if is_plausible and not is_held else time
             self._end(pod, end, "killed" if is_stopped else END_STATES[phase])
             pod.is_closed = True
@@ -155,9 +156,10 @@ class History:
             if own == namespace and pod.row.end is None:
                 self._end(pod, time, "killed")
 
-    def _end(self, pod: _Pod, time: float, state: str) -> None:
+    def _end(self, pod: ObservedPod, time: float, state: str) -> None:
         row = pod.row
         row.end, row.state = max(time, row.start or row.submit), "pending" if row.start is None else state
+        pod.stopped = min(pod.stopped, row.end)
         pod.is_closed = row.start is None
 
     # -- the trace --------------------------------------------------------------------------------------------
@@ -167,24 +169,24 @@ class History:
         return sorted(name for name in {pod.row.node for pod in self._all} if name and not self.nodes.state(name))
 
     def trace(self, name: str, manifest: Manifest) -> Trace:
-        """Build the trace, with these fields in its manifest."""
+        """Build the trace, with these fields in its manifest. This ends the history."""
         if self._bindings:
             self.drops["bindings of pods whose creation is not in the log"] += len(self._bindings)
         nodes, events = self.nodes.rows(self.record)
         if nodes and (names := self.unknown_nodes()):
             text = f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})"
             self.record.warn("missing-nodes", text, count=len(names), names=names)
-        self.record.pods = [pod.row for pod in sorted(self._all, key=self._order)]
+        HistoryJobs(self.record, self.submissions, self.begin).convert(self._all)
+        self._forget_objects()
         facts = {**manifest, "drops": dict(self.drops)}
         return self.record.trace(nodes, name=name, manifest=facts, node_events=events, end=self.end)
 
-    def _order(self, pod: _Pod) -> tuple[float, bool, bool, float]:
-        """Submit the initial pods that were running first, and of those the ones that few nodes may suit."""
-        row = pod.row
-        if pod.created >= self.begin or row.submit > self.begin:
-            return row.submit, True, True, row.submit
-        is_free = row.spec.keys().isdisjoint(("nodeSelector", "affinity")) and not has_restricting_volumes(row.spec)
-        return row.submit, row.start != row.submit, is_free, pod.created
+    def _forget_objects(self) -> None:
+        """Free their memory for the tables."""
+        self.submissions = Submissions()
+        self._by_uid.clear()
+        self._by_name.clear()
+        self._all.clear()
 
 
 def _key(manifest: Manifest) -> tuple[str, str]:

@@ -6,6 +6,8 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
+from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
 from ksched.traces.kubernetes.cluster_record import seconds
 from ksched.traces.kubernetes.reduction import Json, at, picked
@@ -14,6 +16,13 @@ END_STATES = {"Succeeded": "finished", "Failed": "failed"}
 """The state in a trace, by final phase."""
 IDENTITY = ("name", "namespace", "uid", "creationTimestamp")
 _STATUSES = ("containerStatuses", "initContainerStatuses")
+RESOLUTION_S = 2
+"""Objects have timestamps in whole seconds, so the time of an event that is this close to one is more precise."""
+
+
+def dated(time: float, stamp: float) -> float:
+    """Return when a change that was observed at ``time`` happened, given the object's own ``stamp`` or NaN."""
+    return stamp if abs(time - stamp) > RESOLUTION_S else time
 
 
 def requests_of(pod: Mapping[str, Any]) -> list[list[tuple[str, str]]]:
@@ -66,6 +75,19 @@ def pod_state(pod: Mapping[str, Any]) -> Json:
         "spec": {**picked(pod.get("spec"), ["nodeName"]), "containers": containers},
         "status": picked(status, status),
     }
+
+
+def as_member(pod: Mapping[str, Any]) -> Json:
+    """Drop what a history keeps with the pod's job instead: its index, its gang, and the gates of Kueue."""
+    labels = dict(pod["metadata"].get("labels") or {})
+    labels.pop(COMPLETION_INDEX, None)
+    labels.pop(POD_GROUP_LABEL, None)
+    spec = dict(pod.get("spec") or {})
+    spec.pop("schedulingGroup", None)
+    spec.pop("workloadRef", None)
+    if gates := spec.get("schedulingGates"):
+        spec["schedulingGates"] = [gate for gate in gates if not gate["name"].startswith("kueue.x-k8s.io/")]
+    return {**pod, "metadata": {**pod["metadata"], "labels": labels}, "spec": spec}
 
 
 def node_state(node: Mapping[str, Any]) -> Json:

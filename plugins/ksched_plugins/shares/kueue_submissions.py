@@ -17,6 +17,7 @@ from ksched.objects.kueue_labels import (
     PRIORITY_CLASS,
     QUEUE_NAME,
     SOURCE_NAMESPACE,
+    WORKLOAD_PRIORITY,
     owner_key,
     owners_of,
 )
@@ -174,12 +175,13 @@ class Submissions:
         self._warn_of_unmodelled(source.metadata.labels, source.metadata.annotations, pod.annotations)
         queue, problem = self._resolve(namespace, name)
         class_name = source.metadata.labels.get(PRIORITY_CLASS)
-        if class_name and class_name not in self._objects.priorities:
+        recorded = pod.annotations.get(WORKLOAD_PRIORITY) if WORKLOAD_ANNOTATION in pod.annotations else None
+        if class_name and class_name not in self._objects.priorities and recorded is None:
             problem = problem or f"WorkloadPriorityClass {class_name} does not exist"
         if queue is not None and problem is None:
             problem = next(self._namespace_problems(pod, queue, namespace), None)
             problem = problem or next(self._queue_problems(pod, queue), None)
-        priority = self._objects.priorities.get(class_name or "", pod.priority)
+        priority = self._objects.priorities.get(class_name or "", int(recorded or pod.priority))
         if isinstance(source, Job | StatefulSet):
             if not size_of(source):
                 return Submission(_key_of(source), None, priority, f"{source.KIND} {source.name} needs no more pods")
