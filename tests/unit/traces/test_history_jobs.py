@@ -114,8 +114,9 @@ def test_a_queued_job_arrives_whole_when_it_is_created(convert):
 @pytest.mark.parametrize("version", ["1.35", "1.36"])
 def test_the_native_group_of_a_gang_is_in_its_namespace(convert, version):
     trace = convert(*queued_job("x", 10, 10))
-    policy = {"kubernetes": version, "featureGates": {"GenericWorkload": True, "GangScheduling": True}}
-    assert replay(trace, policy=policy)["state"].tolist() == ["completed"]
+    assert replay(trace, cluster={"kubernetes": version}, policy={"plugins": ["GangScheduling"]})["state"].tolist() == [
+        "completed"
+    ]
 
 
 def test_workers_that_ran_one_after_another_are_no_gang(convert):
