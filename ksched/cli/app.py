@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import warnings
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+from typer.core import TyperGroup
 
 from ksched import __version__
 from ksched.cli import (
@@ -30,13 +31,30 @@ from ksched.cli import (
 from ksched.common.plugin_warnings import printing_once
 from ksched.errors import PluginWarning
 
+
+class _WholeSummaries(TyperGroup):
+    """Lists each command with the first paragraph of its help, wrapped instead of cut off."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        _set_summaries(self)
+
+
+def _set_summaries(group: TyperGroup) -> None:
+    for command in group.commands.values():
+        command.short_help = (command.help or "").partition("\n\n")[0]
+        if isinstance(command, TyperGroup):
+            _set_summaries(command)
+
+
 app = typer.Typer(
+    cls=_WholeSummaries,
     name="ksched",
     help="Scheduler research for Kubernetes: write a policy, replay a trace, compare.",
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
-    rich_markup_mode="rich",
+    rich_markup_mode=None,  # in 80 columns, the tables of rich leave 18 for a description
 )
 
 

@@ -1,0 +1,26 @@
+"""The help of every command is readable in 80 columns."""
+
+import pytest
+import typer
+from typer.testing import CliRunner
+
+from ksched.cli.app import app
+
+
+def commands(command, path=()):
+    yield path, command
+    for name, inner in getattr(command, "commands", {}).items():
+        yield from commands(inner, (*path, name))
+
+
+@pytest.mark.slow
+def test_no_description_or_default_is_cut_off():
+    for path, command in commands(typer.main.get_command(app)):
+        output = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "80"}).output
+        assert max(map(len, output.splitlines())) <= 80, path
+        texts = [inner.help.splitlines()[0] for inner in getattr(command, "commands", {}).values()]
+        for parameter in command.params:
+            if not parameter.hidden:
+                texts += [text for text in (parameter.help, parameter.show_default) if isinstance(text, str)]
+        for text in texts:
+            assert "".join(text.split()) in "".join(output.split()), path
