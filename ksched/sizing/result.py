@@ -15,7 +15,8 @@ from ksched.common import nouns
 from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.report.charts.figure import PALETTE, Figure, csv_data
-from ksched.report.page.numbers import scale
+from ksched.report.page.numbers import listed, scale
+from ksched.report.page.record_check import MISMATCH
 from ksched.sizing.targets import Point, Target
 from ksched.traces.schema import WARNING
 
@@ -53,6 +54,7 @@ class Capacity:
         given: The workload's own node count or load.
         directory: The folder with a result directory for each size or load.
         notes: What the import of the workload inferred, changed or left out.
+        baseline: The policy that is set against the recorded schedule; None for the first.
 
     Examples:
         >>> jobs, nodes = [{"submit": 0, "run": 100, "cpu": 4}] * 3, [{"name": "n", "cpu": 4}]
@@ -69,6 +71,7 @@ class Capacity:
     given: float
     directory: Path
     notes: Sequence[str]
+    baseline: str | None = None
 
     @property
     def curve(self) -> pd.DataFrame:
@@ -130,7 +133,11 @@ class Capacity:
 
     def __repr__(self) -> str:
         width = max(map(len, self.answers))
-        lines = [f"{self._title} (the trace has {self._amount(self.given)})"]
+        present = self.points[self.baseline or next(iter(self.points))].get(self.given)
+        lines = []
+        if present and present.mismatches:
+            lines.append(f"{MISMATCH} in {listed(present.mismatches)}, so the answer may not hold for the cluster.")
+        lines.append(f"{self._title} (the trace has {self._amount(self.given)})")
         lines += [f"  {policy:<{width}}  {self._sentence(policy)}" for policy in self.answers]
         warnings = [note.removeprefix(WARNING) for note in self.notes if note.startswith(WARNING)]
         for policy, answer in self.answers.items():
@@ -138,7 +145,6 @@ class Capacity:
             for point in self.points[policy].values():  # a plugin's mistake may be why there is no answer
                 warnings += filter(is_about_plugin, point.warnings)
         lines += [f"! {text}" for text in dict.fromkeys(warnings)]
-        present = next(iter(self.points.values())).get(self.given)
         lines += [f"With {self._amount(self.given)}: {present.model_match}"] if present and present.model_match else []
         for policy in self.answers:
             lines += ["", *self._table(policy)]

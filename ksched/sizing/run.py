@@ -139,11 +139,15 @@ def capacity(
     study = _Study(plan, trace, vary, kind or ALL_NODES, folder, data, progress)
     with make_executor(PROCESSES, jobs or min(default_jobs(), study.replays)) as workers:
         probe = cache(partial(study.probe, workers, targets, known))
+        baseline = experiment.baseline.get("policy", study.policies[0])
+        if study.has_record:
+            probe(baseline, study.scale.start)  # its search may begin elsewhere
         answers, start = {}, None
         for policy in study.policies:
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
-    return Capacity(answers, curve, targets, vary, kind, study.scale.value(study.scale.start), folder, study.notes)
+    given = study.scale.value(study.scale.start)
+    return Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline)
 
 
 def _names(given: str | Sequence[str]) -> list[str]:
@@ -199,7 +203,7 @@ class _Study:
         if "replay" not in written:  # equal results, and much faster under the overloads that a search meets
             self._trace = merge({"replay": {"decisions": "counted"}}, self._trace)
         self.scale = Scale.of_load() if vary == "load" else _node_scale(trace, kind)
-        self._has_recorded_waits = recorded_schedule(trace) is not None
+        self.has_record = spec.trace["mode"] == "timestamp" and recorded_schedule(trace) is not None
         self.policies = experiment.axis_values["policy"]
         self.replays = max(len(plan.selected) // len(self.policies), self._trace.get("replicates", {}).get("draws", 1))
         self.points: dict[str, dict[int, Point]] = {policy: {} for policy in self.policies}
@@ -211,7 +215,7 @@ class _Study:
         value, edit = self.scale.value(level), self._trace.get("edit", {})
         if self.scale.quantity == "load":
             edit = {**edit, "load": edit.get("load", 1) * value}
-        elif level != self.scale.start or not self._has_recorded_waits:  # any edit discards them
+        elif level != self.scale.start or not self.has_record:  # any edit discards the record
             counts = {kind: count for kind, count in edit.get("node_counts", {}).items() if kind != self._kind}
             edit = {**edit, "node_counts": {**counts, self._kind: str(level)}}
         keys = plain_keys(self._experiment) | {"trace": {**self._trace, "edit": edit}}

@@ -16,11 +16,12 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.recorded import model_match
+from ksched.report.analysis.recorded import beside_recorded, mismatches
 from ksched.report.analysis.unmeasured import is_job_time, over_all_jobs
 from ksched.report.data.results import POLICY_AXIS, Results, RunTables
 from ksched.report.data.windows import ALL_WINDOWS, whole_replay
 from ksched.report.metrics.registry import Metric
+from ksched.report.page.record_check import model_match
 from ksched.units import SECOND
 
 _RELATIONS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
@@ -105,9 +106,11 @@ class Point:
     warnings: tuple[str, ...] = ()
     """Those of its first run."""
     model_match: str = ""
-    """The simulated and the recorded wait, if the trace has one."""
+    """The simulated and the recorded schedule in a sentence, if the trace has one."""
     is_resampled: bool = False
     """Whether ``overall`` is a recorded trace, and the replicates are draws from it."""
+    mismatches: tuple[str, ...] = ()
+    """The measures in which the replay is not close to the record."""
 
     def _meets(self, sample: Sample) -> bool:
         return not sample.unserved and all(map(Target.holds, self.targets, sample.values))
@@ -180,9 +183,18 @@ def measure(
             warnings.append(
                 f"{target.name} is that of the whole replay, since the jobs that are not measured fare worse"
             )
-    match = model_match([RunTables(runs[policy]) for runs in grid.replays(workload, windows=False)[0].values()], policy)
+    undrawn = (runs[policy] for group in grid.replays(workload, windows=False) for runs in group.values())
+    figures = beside_recorded(map(RunTables, undrawn))
     together = Sample(tuple(values[:-1]), unserved, values[-1])
-    return Point(targets, together, tuple(replicates), tuple(warnings), match, workload in grid.resampled)
+    return Point(
+        targets,
+        together,
+        tuple(replicates),
+        tuple(warnings),
+        model_match=model_match(figures, policy),
+        is_resampled=workload in grid.resampled,
+        mismatches=tuple(mismatches(figures)),
+    )
 
 
 def _short_of_replicas(run: RunTables, patience_s: float, excused: Container[tuple[str, int]]) -> int:

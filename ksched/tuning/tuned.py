@@ -6,7 +6,7 @@ import json
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -20,12 +20,14 @@ from ksched.experiments.store import update_dataset
 from ksched.experiments.sweep import Sweep, create_store, default_output, run_plan
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import TuneKeys
+from ksched.report.analysis.comparison import compare
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key, find_name
 from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
+from ksched.report.page.record_check import mismatch_sentence, record_sentences
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
 from ksched.traces.replicates import build_trace
@@ -66,9 +68,19 @@ class Tuned:
     search: Path
     remarks: tuple[str, ...] = ()
 
+    @cached_property
+    def _record_check(self) -> list[str]:
+        """The sentences that set the baseline's evaluation runs against the recorded schedule, if there is one."""
+        results = self.sweep.results
+        if not any("recorded" in run.counts for run in results.finished):
+            return []
+        comparison = compare(results)
+        return list(filter(None, [mismatch_sentence(comparison), *record_sentences(comparison)]))
+
     def __repr__(self) -> str:
         found = "; ".join(_format_values(values) for values in self.best)
-        return printable(f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>")
+        answer = f"<Tuned: {found} after {len(self.trials)} trials; evaluated in {self.sweep.directory}>"
+        return printable("\n".join([answer, *self._record_check]))
 
 
 @dataclass(frozen=True)

@@ -43,6 +43,7 @@ from ksched.report.analysis.primary import (
     leading_metrics,
     named_primary,
 )
+from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.work import (
     DIFFERENT_RULES,
     Shortfall,
@@ -282,6 +283,17 @@ class Comparison:
 
     @cached_property
     def _causes(self) -> dict[tuple[str, str], pd.DataFrame]:
+        return {}
+
+    def against_record(self, policy: str, workload: str) -> dict[str, float]:
+        """Measure the same jobs under a policy and in the trace's recorded schedule; empty if there is none."""
+        if (policy, workload) not in self._against_record:
+            runs = self.runs[workload].get(policy, ())
+            self._against_record[policy, workload] = beside_recorded(map(self.tables, runs))
+        return dict(self._against_record[policy, workload])
+
+    @cached_property
+    def _against_record(self) -> dict[tuple[str, str], dict[str, float]]:
         return {}
 
     def paired_values(self, policy: str, workload: str, metric: str, part: str = "") -> pd.DataFrame:

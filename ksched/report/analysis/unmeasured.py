@@ -60,7 +60,7 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     found = {}
     for metric in metrics:
         quantity, _, statistic = metric.name.rpartition("_")
-        if quantity in _TIMES and (statistic == "mean" or (statistic in _STATISTICS and _has_horizon(run))):
+        if quantity in _TIMES and (statistic == "mean" or (statistic in _STATISTICS and has_horizon(run))):
             covered, times = _times(metric, measured)[0], _times(metric, whole)[1]
             if 0 < covered < len(times):
                 share = covered / len(times) if statistic == "mean" else math.nan
@@ -73,7 +73,8 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     return found
 
 
-def _has_horizon(run: RunTables) -> bool:
+def has_horizon(run: RunTables) -> bool:
+    """Return whether the experiment ends the run at a set time."""
     return (run.run.config.get("replay") or {}).get("horizon") is not None
 
 
@@ -84,7 +85,7 @@ def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
     waited, needed = (rows[name].to_numpy(dtype="float64", na_value=np.nan) for name in ("wait_s", "nominal_s"))
     age = np.fmin(seconds(rows["t_end_us"]), run.run.t_end_us / 1e6) - submitted
     # Without a horizon, a job that never started fits nowhere, and waits for as long as the run happens to last.
-    waited = np.nan_to_num(np.where(started, waited, age if _has_horizon(run) else 0.0))
+    waited = np.nan_to_num(np.where(started, waited, age if has_horizon(run) else 0.0))
     if metric.name.startswith(("job_wait", "pending")):
         return int(started.sum()), waited
     completed = (rows["state"] == states.COMPLETED).to_numpy()

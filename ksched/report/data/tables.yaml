@@ -186,11 +186,14 @@ optional:
       pod: [text, "Namespace and name of the cycle's pod; empty without a cycle."]
 
   recorded:
-    row: "One row per job whose real start time is in the trace, unless edits changed the load or the nodes."
+    row: "One row per job whose real schedule is in the trace, unless edits changed the load or the nodes."
     columns:
       job: [text, "As in `jobs`."]
-      wait_s: [number, "Real wait of the replica that waited longest.", s]
+      wait_s: [number, "Real wait of the replica that waited longest, over all its attempts; null: the job never started.", s]
       jct_s: [number, "Real job completion time; null: unknown.", s]
+      restarts: [integer, "Real attempts after the first, summed over its replicas; null unless the trace is a cluster's history."]
+      completed: [yes or no, "Whether the last attempt of every replica ran, however it ended. False for a service."]
+      censored_wait_s: [number, "The wait so far, if a replica was waiting when it was deleted or the record ended; else null.", s]
 
 listings:
   runs:

@@ -33,6 +33,7 @@ from ksched.report.page.headlines import (
 )
 from ksched.report.page.numbers import has_typical
 from ksched.report.page.overview import workload_title
+from ksched.report.page.record_check import mismatch_sentence
 from ksched.report.page.sections.explanation import bounds_of, explanation, gap_closed
 from ksched.report.page.tables import metric_cell
 from ksched.report.page.terminal import STYLES
@@ -56,7 +57,9 @@ class _Block(NamedTuple):
 
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
-    sentences, causes = re.split(r"(?<=\.) ", summary.finding(comparison)), list(map(Text, explanation(comparison)))
+    sentences = re.split(r"(?<=\.) ", summary.main_finding(comparison))
+    sentences[0] = f"{mismatch_sentence(comparison)} {sentences[0]}".strip()  # the first is never left out
+    causes = list(map(Text, explanation(comparison)))
     blocks, warnings = list(_blocks(comparison, _MOST_POLICIES)), validity.warnings(comparison, with_notes=False)
     notes, marks = validity.import_notes(comparison), legends(comparison)
     all_warnings = len(not_printed(warnings))

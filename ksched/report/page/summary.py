@@ -30,6 +30,7 @@ from ksched.report.page.headlines import (
 from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_sentence
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
 from ksched.report.page.overview import MOST_NAMED, scope
+from ksched.report.page.record_check import mismatch_sentence
 from ksched.report.page.terms import Significance, caveat, clause, is_resampled, name_of, row_name, significance
 from ksched.report.page.validity import cannot_separate, preemption_conflict
 
@@ -103,6 +104,11 @@ def _untested(comparison: Comparison, row: Row) -> str:
 
 
 def finding(comparison: Comparison) -> str:
+    """State the headline: the main finding, after a warning if the replay does not match the record."""
+    return f"{mismatch_sentence(comparison)} {main_finding(comparison)}".strip()
+
+
+def main_finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     focus = "" if preemption_conflict(comparison) else focus_finding(comparison)
     for module in () if comparison.declared else features.modules("report"):

@@ -10,13 +10,13 @@ import pandas as pd
 from ksched.report.analysis.bounds import MEANINGS, lower_bounds
 from ksched.report.analysis.causes import SPLIT
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.recorded import model_match
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import Column, column_name, column_scale, separating_column
 from ksched.report.page.leaders import leaders
 from ksched.report.page.numbers import NOTHING, capitalised, scale
+from ksched.report.page.record_check import record_sentences
 from ksched.report.page.tables import Cell, Matrix, Section
 from ksched.report.page.terms import display_name, name_of
 
@@ -181,10 +181,6 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def explanation(comparison: Comparison) -> list[str]:
-    """Return the sentences that follow the finding: its cause, and how the model matches the recorded waits."""
-    found = [cause(comparison, comparison.workloads[0])] if len(comparison.workloads) == 1 else []
-    for workload in comparison.workloads[:3]:
-        runs = comparison.runs[workload].get(comparison.baseline, ())
-        if match := model_match([comparison.tables(run) for run in runs], comparison.baseline):
-            found.append(f"On {workload}, {match}." if len(comparison.workloads) > 1 else f"{capitalised(match)}.")
-    return list(filter(None, found))
+    """Return the sentences that follow the finding: its cause, and how the replay matches the record."""
+    causes = [cause(comparison, comparison.workloads[0])] if len(comparison.workloads) == 1 else []
+    return [*filter(None, causes), *record_sentences(comparison)]

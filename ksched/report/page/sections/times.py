@@ -10,13 +10,12 @@ import numpy as np
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pending_seconds
-from ksched.report.page.numbers import capitalised, shared_scale
+from ksched.report.page.numbers import Scale, capitalised, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section
 from ksched.report.views.series import points
 
@@ -131,29 +130,40 @@ _RECORDED_TITLES = {
     "jct_mean_s": "mean JCT",
     "wait_error_s": "mean absolute error of a job's wait",
 }
-_RECORDED_NOTE = (
-    "Each policy is compared on the jobs that started both in the real cluster and in its runs. Means over runs."
-)
+_RECORDED_COUNTS = {
+    "restarts": "restarts",
+    "completed_jobs": "completed jobs",
+    "started_only_in_replay": "started only in the replay",
+    "started_only_in_record": "started only in the record",
+}
+_RECORDED_NOTE = "Times cover the jobs that started both in the real cluster and under the policy. Means over runs."
 
 
 def recorded_section(comparison: Comparison, workload: str) -> Section | None:
-    """Tabulate simulated and recorded waits, if the trace has real start times."""
-    rows = [
-        {"policy": policy, **values}
-        for policy, runs in comparison.runs[workload].items()
-        for run in runs
-        if (values := beside_recorded(comparison.tables(run)))
+    """Tabulate the simulated and the recorded schedule, if the trace has real start times."""
+    rows: list[dict[str, Any]] = [
+        {"policy": policy, **figures}
+        for policy in comparison.runs[workload]
+        if (figures := comparison.against_record(policy, workload))
     ]
     if not rows:
         return None
-    means = pd.DataFrame(rows).groupby("policy", sort=False).mean().reset_index()
-    shown = shared_scale("s", means.filter(regex="_s$").to_numpy().ravel())
-    lines = []
-    for row in means.to_dict("records"):
-        cells = [Cell(f"{row['jobs']:,.0f}", f"of {row['recorded_jobs']:,.0f}")]
-        for key in _RECORDED_TITLES:
-            real = row.get(f"recorded_{key}")
-            cells.append(Cell(shown.value(row[key]), "" if real is None else f"recorded: {shown.value(real)}"))
-        lines.append((str(row["policy"]), cells))
-    table = Matrix("", ["jobs", *_RECORDED_TITLES.values()], lines, "policy", _RECORDED_NOTE)
-    return Section("Simulated and recorded schedule", tables=[table], data={"recorded": means})
+    means = pd.DataFrame(rows)
+    time_scale = shared_scale("s", means.filter(regex="_s$").to_numpy().ravel())
+    count_scale = shared_scale("jobs", means[list(_RECORDED_COUNTS)].to_numpy().ravel())
+    times = []
+    counts = []
+    for row in rows:
+        jobs = Cell(f"{row['jobs']:,.0f}", f"of {row['recorded_jobs']:,.0f}")
+        times.append((row["policy"], [jobs, *(_recorded_cell(row, key, time_scale) for key in _RECORDED_TITLES)]))
+        counts.append((row["policy"], [_recorded_cell(row, key, count_scale) for key in _RECORDED_COUNTS]))
+    tables = [
+        Matrix("", ["jobs", *_RECORDED_TITLES.values()], times, "policy", _RECORDED_NOTE),
+        Matrix("", list(_RECORDED_COUNTS.values()), counts, "policy"),
+    ]
+    return Section("Simulated and recorded schedule", tables=tables, data={"recorded": means})
+
+
+def _recorded_cell(row: dict[str, Any], key: str, shown: Scale) -> Cell:
+    recorded = row.get(f"recorded_{key}", np.nan)
+    return Cell(shown.value(row[key]), "" if np.isnan(recorded) else f"recorded: {shown.value(recorded)}")
