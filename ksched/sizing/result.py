@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -71,7 +71,7 @@ class Capacity:
     given: float
     directory: Path
     notes: Sequence[str]
-    baseline: str | None = None
+    baseline: str | None = field(default=None, kw_only=True)
 
     @property
     def curve(self) -> pd.DataFrame:

@@ -147,7 +147,7 @@ def capacity(
             answers[policy], start = _answer(partial(probe, policy), study, policy, start, around)
     curve = {policy: study.curve(policy) for policy in study.policies}
     given = study.scale.value(study.scale.start)
-    return Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline)
+    return Capacity(answers, curve, targets, vary, kind, given, folder, study.notes, baseline=baseline)
 
 
 def _names(given: str | Sequence[str]) -> list[str]:
