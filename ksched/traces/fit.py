@@ -27,9 +27,9 @@ from ksched.traces.measures import DAY_S, HOUR_S, Jobs, dispersion, jobs, measur
 from ksched.traces.times import services
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
-SEEN = 2 / 3
+TRAINING_SHARE = 2 / 3
 """The share of the jobs used for fitting. The later ones are held out."""
-FEWEST = 30
+MIN_JOBS_PER_SPLIT = 30
 BANDS = (0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 1)
 """The run time quantiles that separate classes."""
 MOST_ATOMS = 40
@@ -37,10 +37,10 @@ MOST_TEMPLATES = 20_000
 FLURRY_S = 60
 """The longest gap between the jobs of one user session."""
 UNKNOWN_GIB = 1024
-LEAST = 0.001
-TRIES = 8
-CLOSE = 0.03
-HIGHEST = 10.0
+MIN_POSITIVE = 0.001
+MAX_RATE_TRIALS = 8
+RATE_TOLERANCE = 0.03
+MAX_LOAD = 10.0
 """The highest load that the generator accepts."""
 OTHER_SEEDS = 2
 FEW_PODS = 1000
@@ -76,11 +76,13 @@ def fit(trace: Trace, *, seed: int = 0) -> Fit:
     if trace.manifest.time_quality == "none":
         raise InputError("the trace has no times to fit", where=trace.where)
     every = jobs(trace)
-    cut = round(len(every.submit) * SEEN)
+    cut = round(len(every.submit) * TRAINING_SHARE)
     usable = _feasible(trace) & (every.run > 0)
     seen, rest = np.flatnonzero(usable[:cut]), np.flatnonzero(usable[cut:]) + cut
-    if min(len(seen), len(rest)) < FEWEST:
-        raise InputError(f"a fit needs {3 * FEWEST} jobs with a run time that fit a node", where=trace.where)
+    if min(len(seen), len(rest)) < MIN_JOBS_PER_SPLIT:
+        raise InputError(
+            f"a fit needs {3 * MIN_JOBS_PER_SPLIT} jobs with a run time that fit a node", where=trace.where
+        )
     first, last = every.among(seen), every.among(rest)
     settings = _at_rate(_settings(trace, seen, first, seed), first)
     made = jobs(generate(settings))
@@ -124,18 +126,18 @@ def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
     ((resource, load),) = settings.load.items()
     trial = settings.model_copy(update={"pods": min(settings.pods, MOST_PODS)})
     tried: list[tuple[float, float]] = []
-    for _ in range(TRIES):
-        load = min(load, HIGHEST)
+    for _ in range(MAX_RATE_TRIALS):
+        load = min(load, MAX_LOAD)
         try:
             rate = _rate(jobs(generate(trial.model_copy(update={"load": {resource: load}}))))
         except InputError:  # a single job exceeds that load
             load *= 2
             continue
         tried.append((abs(math.log(rate / wanted)), load))
-        if tried[-1][0] < CLOSE:
+        if tried[-1][0] < RATE_TOLERANCE:
             break
         load *= math.sqrt(wanted / rate)  # with few pods the rate grows faster than the load
-    load = min(tried)[1] if tried else HIGHEST
+    load = min(tried)[1] if tried else MAX_LOAD
     for other in range(1, OTHER_SEEDS + 1) if trial.pods <= FEW_PODS else ():
         load = _reachable(trial.model_copy(update={"seed": settings.seed + other}), resource, load)
     return settings.model_copy(update={"load": {resource: load}})
@@ -143,11 +145,11 @@ def _at_rate(settings: GeneratorConfig, seen: Jobs) -> GeneratorConfig:
 
 def _reachable(settings: GeneratorConfig, resource: str, load: float) -> float:
     """Raise the load until no single session exceeds it, since another seed may draw a larger one."""
-    while load < HIGHEST:
+    while load < MAX_LOAD:
         try:
             generate(settings.model_copy(update={"load": {resource: load}}))
         except InputError:
-            load = min(load * 1.25, HIGHEST)
+            load = min(load * 1.25, MAX_LOAD)
         else:
             break
     return load
@@ -179,7 +181,7 @@ def _settings(trace: Trace, rows: Array, seen: Jobs, seed: int) -> GeneratorConf
         name=re.sub(r"[^A-Za-z0-9_.-]+", "-", f"like-{trace.name}"),
         seed=seed,
         pods=int(seen.pods.sum()),
-        load={scarce: min(peaks[scarce], HIGHEST)},
+        load={scarce: min(peaks[scarce], MAX_LOAD)},
         zones=(),
         users=number,
         user_zipf=_zipf(users),
@@ -196,7 +198,7 @@ def _pools(trace: Trace) -> tuple[Pool, ...]:
     nodes = trace.nodes
     frame = pd.DataFrame(
         {
-            "cpu": np.maximum(column(nodes, "cpu_milli") / 1000, LEAST),
+            "cpu": np.maximum(column(nodes, "cpu_milli") / 1000, MIN_POSITIVE),
             "memory_gib": np.where(valid(nodes, "memory_b"), column(nodes, "memory_b") / 2**30, UNKNOWN_GIB),
             "gpus": column(nodes, "gpu_count"),
             "gpu_model": [model or "" for model in nodes.column("gpu_model").to_pylist()],
@@ -208,7 +210,7 @@ def _pools(trace: Trace) -> tuple[Pool, ...]:
     for i, kind in enumerate(kinds.to_dict("records")):
         model = (kind["gpu_model"] or "gpu") if kind["gpus"] else None
         name = re.sub(r"[^a-z0-9]+", "-", (model or "cpu").lower()).strip("-") or "gpu"
-        memory = max(kind["memory_gib"], LEAST)
+        memory = max(kind["memory_gib"], MIN_POSITIVE)
         own = {"count": int(kind["count"]), "cpu": kind["cpu"], "memory_gib": memory, "gpus": int(kind["gpus"])}
         pools.append(Pool(name=f"{name}-{i}", gpu_model=model, **own))
     return tuple(pools)
@@ -221,8 +223,8 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
     service = services(trace)[rows]
     shape = np.stack([
         gpus, np.where(gpus > 0, column(pods, "gpu_milli")[first], 1000),
-        np.maximum(np.round(column(pods, "cpu_milli")[first] / 1000, 3), LEAST),
-        np.maximum(np.round(column(pods, "memory_b")[first] / 2**30, 3), LEAST),
+        np.maximum(np.round(column(pods, "cpu_milli")[first] / 1000, 3), MIN_POSITIVE),
+        np.maximum(np.round(column(pods, "memory_b")[first] / 2**30, 3), MIN_POSITIVE),
     ], axis=1)  # fmt: skip
     gang = column(workloads, "gang_min")[rows] > 1
     bound = valid(pods, "gpu_models")[first]
@@ -245,7 +247,7 @@ def _classes(trace: Trace, rows: Array, seen: Jobs) -> list[WorkClass]:
                     replicas=_replicas(seen.pods[band]),
                     gang=bool(len(several) and gang[several].mean() > 0.5),
                     median_s=_short(float(np.exp(np.median(logs)))),
-                    sigma=_short(max(float(logs.std()), LEAST)),
+                    sigma=_short(max(float(logs.std()), MIN_POSITIVE)),
                     tail_quantile=0.999,
                     tail_alpha=10,
                     longest_s=_short(float(np.exp(logs.max())) * 1.001),
@@ -299,7 +301,7 @@ def _flurries(seen: Jobs) -> tuple[float, float]:
     gaps = np.diff(seen.submit[order])
     inside = gaps[(np.diff(owner[order]) == 0) & (gaps <= (FLURRY_S if owner.max() > 0 else 1))]
     return _short(len(order) / (len(order) - len(inside))), _short(
-        max(float(inside.mean()), LEAST) if len(inside) else 1.0
+        max(float(inside.mean()), MIN_POSITIVE) if len(inside) else 1.0
     )
 
 

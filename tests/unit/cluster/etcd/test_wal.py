@@ -20,7 +20,7 @@ def terms(found: list[Entry]) -> dict[int, int]:
     return {entry.index: entry.term for entry in found}
 
 
-def test_an_empty_disk_is_a_member_that_never_ran() -> None:
+def test_recovery_from_an_empty_log_gives_the_initial_state() -> None:
     assert make_wal().recover() == (HardState(), Snapshot(), [])
 
 
