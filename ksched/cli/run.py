@@ -83,6 +83,14 @@ Loads = Annotated[
     list[str] | None,
     typer.Option(metavar="FACTOR", help="For a trace: multiply its arrival rate. Several, as in 0.8,1,1.2, are swept."),
 ]
+Quotas = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="CHANGES",
+        help="For a cluster's history: other nominal quotas of its ClusterQueues, such as "
+        "research:gpu=24,production:gpu=8. They are compared with the recorded ones. May be repeated.",
+    ),
+]
 Until = Annotated[
     str | None,
     typer.Option(
@@ -139,6 +147,7 @@ def compare(
     verbose: Verbose = False,
     policy: Policies = None,
     load: Loads = None,
+    quota: Quotas = None,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
@@ -148,7 +157,7 @@ def compare(
     from ksched.experiments.of_trace import TraceStudy
     from ksched.report.analysis.precision import parse_target
 
-    study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws)
+    study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws, quotas=tuple(quota or ()))
     path = _one_path(experiment, output, dry_run=dry_run)
     plan_study = partial(_plan, path, only, data, yes)
     plan = plan_study(study)
@@ -167,7 +176,7 @@ def compare(
         figures = (plan.experiment.figures or None) if figures is None else figures
         jobs = jobs or min(default_jobs(), len(plan.selected))
         report_if_changed(sweep.directory, figures=figures, jobs=jobs, verbose=verbose)
-    if policy or load:
+    if policy or load or quota:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)

@@ -38,21 +38,34 @@ def snapshot(
     from ksched.live.kubectl import get_command, other_kinds
     from ksched.objects.kinds import KINDS
     from ksched.objects.manifests import written_whole
+    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 
     hint = "install it, or run `kubectl get ... -A -o json` where it is: ksched explain -f reads that"
     command = get_command(context, kubeconfig, where="ksched snapshot", hint=hint)
     counts: Counter[str] = Counter()
     with nullcontext(sys.stdout) if str(output) == "-" else written_whole(output) as file:
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
-        for resources in (["nodes"], ["pods"], _others(built_in=True), _others(built_in=False)):
-            for item in _items(command, resources, full=full):
-                file.write(",\n" if counts else "\n")
-                json.dump(item, file, separators=(",", ":"))
-                counts[item["kind"]] += 1
+        for item in _all_items(command, full=full):
+            file.write(",\n" if counts else "\n")
+            json.dump(item, file, separators=(",", ":"))
+            counts[item["kind"]] += 1
         file.write("\n]}\n")
     plurals = {model.KIND: model.PLURAL for model in (*KINDS.values(), *other_kinds())}
+    plurals |= {kind.kind: kind.plural for kind in KUEUE_CONFIGURATION}
     found = ", ".join(f"{count} {plurals[kind]}" for kind, count in counts.items())
     typer.echo(f"{output}: {found or 'nothing'}", err=str(output) == "-")
+
+
+def _all_items(command: list[str], *, full: bool) -> Iterator[dict[str, Any]]:
+    from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
+
+    for resources in (["nodes"], ["pods"], _others(built_in=True), _others(built_in=False)):
+        yield from _items(command, resources, full=full)
+    kueue = {kind.kind: f"{kind.plural}.{kind.group}" for kind in KUEUE_CONFIGURATION}
+    # Each missing kind costs a call, and most clusters have no Kueue.
+    if queues := list(_items(command, [kueue.pop("ClusterQueue")], full=full)):
+        yield from queues
+        yield from _items(command, list(kueue.values()), full=full)
 
 
 def _others(*, built_in: bool) -> list[str]:

@@ -195,6 +195,8 @@ def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
         hints["--policy"] = "add it under 'axes: policy', or select one of those with --only policy=NAME"
     if study.loads:
         hints["--load"] = f"write 'edit: {{load: {study.loads[0]:g}}}' under 'trace'"
+    if study.quotas:
+        hints["--quota"] = "add a policy with 'args: {Kueue: {nominalQuotas: {QUEUE: {RESOURCE: AMOUNT}}}}'"
     for option, hint in hints.items():
         raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
 

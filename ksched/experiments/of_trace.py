@@ -24,12 +24,13 @@ from ksched.experiments.policy_names import (
     split_names,
     with_gpu_share,
 )
+from ksched.experiments.recorded_queues import KUEUE, quota_policy
 from ksched.framework.configure import registry
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
 from ksched.traces.known_files import is_cluster_dump
-from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, require_nodes
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
@@ -54,6 +55,7 @@ class TraceStudy:
         draws: The number of draws. None leaves the choice to ksched, and 0 asks for one replay.
         has_waits: False if no job waits on the trace itself, so that its draws are not worth running.
         preempts: Whether a policy under study suspends running jobs, so that its rival should too.
+        quotas: Changes to the recorded quotas that are under study, as for ``--quota``.
     """
 
     policies: tuple[str, ...] = ()
@@ -61,6 +63,7 @@ class TraceStudy:
     draws: int | None = None
     has_waits: bool = True
     preempts: bool = False
+    quotas: tuple[str, ...] = ()
 
 
 class _Policy(NamedTuple):
@@ -108,6 +111,7 @@ class _ExperimentWriter:
                 raise InputError("this trace has no arrival times to scale", where="--load", hint="leave it out")
             self._mode = "timestamp"
         self._is_timed = self._mode == "timestamp"
+        self._queues = recorded_queues(trace) if self._is_timed else []
         is_recorded = trace.manifest.generator is None and not is_cluster(trace)
         is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
         self._has_queue_policies = self._seeks_verdict and is_batch
@@ -117,15 +121,15 @@ class _ExperimentWriter:
     def lines(self, name: str, source: dict[str, Any]) -> Iterator[str]:
         """Yield the lines of the experiment file. ``source`` names the trace."""
         study = self._study
-        rivals = self._rivals() if study.policies else self._shipped_policies()
-        studied = self._studied_policies()
+        rivals = self._rivals() if study.policies or study.quotas else self._shipped_policies()
+        studied = self._studied_policies() | self._other_quotas()
         yield "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
         yield f"name: {json.dumps(name)}"
         yield f"question: {json.dumps(self._question(list(studied)), ensure_ascii=False)}"
         yield "baseline: {policy: default}"
         if studied:
             yield f"focus: {_flow(list(studied))}"
-        if study.policies and self._is_timed:
+        if (study.policies or study.quotas) and self._is_timed:
             yield "# Every further primary metric makes a verdict harder to reach."
             yield "primary: [job_wait_mean]"
         elif self._has_queue_policies:
@@ -152,6 +156,8 @@ class _ExperimentWriter:
         yield from (f"  {key}: {_flow(value)}" for key, value in options.items() if value)
 
     def _question(self, studied: list[str]) -> str:
+        if studied and self._queues:
+            return f"Is {' or '.join(studied)} better than kube-scheduler's default profile with the recorded quotas?"
         if studied:
             return f"Is {' or '.join(studied)} better than kube-scheduler's default profile on this trace?"
         if not is_cluster(self._trace):
@@ -164,6 +170,8 @@ class _ExperimentWriter:
         shares_gpus = not is_cluster(self._trace)
         if shares_gpus:
             yield "    # GpuShare places GPU pods device by device."
+        if self._queues:
+            yield "    # Kueue enforces the recorded quotas under every policy that lacks `disable: [Kueue]`."
         for label, policy in policies.items():
             fragment = with_gpu_share(policy.fragment) if shares_gpus else policy.fragment
             yield f"    # {policy.description}"
@@ -197,6 +205,21 @@ class _ExperimentWriter:
                 fragment = fragment_of_names(list(map(_absolute, names)), where="--policy")
             label = re.sub(r"[^\w.+-]+", "-", label)
             policies[_unused(label, {DEFAULT, *policies})] = _Policy("The policy under study.", fragment)
+        return policies
+
+    def _other_quotas(self) -> dict[str, _Policy]:
+        policies: dict[str, _Policy] = {}
+        for text in dict.fromkeys(self._study.quotas):
+            fragment = quota_policy(text)
+            if not self._queues:
+                hint = "record a cluster that runs Kueue, or give the plugin Kueue its queues in an experiment file"
+                raise InputError("this trace has no recorded quotas to change", where="--quota", hint=hint)
+            try:
+                registry.find(KUEUE).make({"manifests": self._queues, **fragment["args"][KUEUE]})
+            except InputError as error:
+                raise InputError(error.message, where="--quota", hint=error.hint) from None
+            label = re.sub(r"[^\w.+-]+", "-", text.replace(",", "+"))
+            policies[_unused(label, policies)] = _Policy("The default profile with other quotas.", fragment)
         return policies
 
     def _rivals(self) -> dict[str, _Policy]:

@@ -7,6 +7,8 @@ swept weight or the windows of one replay, are one run.
 
 from __future__ import annotations
 
+import json
+import warnings
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -26,6 +28,7 @@ from ksched.experiments.policy import (
     keeping_gangs_whole,
     scheduler_source,
 )
+from ksched.experiments.recorded_queues import under_recorded_queues
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration
@@ -209,12 +212,10 @@ class _Resolver:
 
     def resolve(self, cell: Cell) -> RunSpec:
         kubernetes = self._cluster_options(cell.cluster)[0].kubernetes
-        policy = self._policy(cell.policy, kubernetes)
         workload = self.workloads.resolve(cell.trace, cell.seed)
         trace, replay = workload.trace, workload.replay
         self.most_pods = max(self.most_pods, trace.pods)
-        if (trace.gangs or trace.one_per_node) and replay["mode"] != "inflate":
-            policy = self._policy(cell.policy, kubernetes, gangs=True, apart=trace.one_per_node)
+        policy = self._policy(cell.policy, kubernetes, trace, replay["mode"])
         if trace.notes or trace.columns:
             earlier = self.imports.get(trace.name, ImportNotes({}, ()))
             notes = tuple(dict.fromkeys([*earlier.notes, *trace.notes]))
@@ -261,16 +262,26 @@ class _Resolver:
             ksched=installed_ksched(),
         )
 
-    def _policy(self, fragment: Fragment, kubernetes: str, *, gangs: bool = False, apart: bool = False) -> _Policy:
-        key = repr([fragment.data, kubernetes, gangs, apart])  # not yet validated, so it may not be JSON
+    def _policy(self, fragment: Fragment, kubernetes: str, trace: TraceSummary, mode: str) -> _Policy:
+        """Resolve a policy, with the plugins that the trace's gangs and queues need."""
+        apart = trace.one_per_node
+        gangs = bool(trace.gangs or apart) and mode != "inflate"
+        enforces_quotas = bool(trace.queues) and mode == "timestamp"
+        # The fragment is not yet validated, so it may not be JSON.
+        key = repr([fragment.data, kubernetes, gangs, apart, enforces_quotas]) + trace.queues
         if key in self._policies:
             return self._policies[key]
         model, folder, where = validated(PolicyFragment, fragment), self._experiment.folder, fragment.where()
         source = scheduler_source(model, folder, where=where, kubernetes=kubernetes)
         if model.command is not None:
+            if enforces_quotas:
+                advice = "give the other policies disable: [Kueue]"
+                warnings.warn(f"{where}: an external scheduler runs without the trace's quotas: {advice}", stacklevel=2)
             external, passive = external_scheduler(model, source.data, folder, where), replace(source, data={})
             policy = _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {}, [])
         else:
+            if trace.queues:
+                source = under_recorded_queues(source, json.loads(trace.queues), enable=enforces_quotas)
             if gangs:
                 source = keeping_gangs_whole(source, one_per_node=apart)
             loaded = source.load()

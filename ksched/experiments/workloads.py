@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -27,6 +28,7 @@ from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.kubernetes.recorded import recorded_queues
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.pod_metadata import gang_count
@@ -74,6 +76,8 @@ class TraceSummary:
     is_dump: bool = False
     """Whether it is a Kubernetes cluster at one moment."""
     default_estimates: Estimates | None = None
+    queues: str = ""
+    """The manifests of Kueue's configuration as JSON, if it has any."""
 
 
 @dataclass(frozen=True)
@@ -185,6 +189,7 @@ class Workloads:
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)
+        queues = recorded_queues(trace)
         return TraceSummary(
             source,
             edits,
@@ -202,6 +207,7 @@ class Workloads:
             warnings=trace.manifest.warnings,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
+            queues=json.dumps(queues) if queues else "",
         )
 
     def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:

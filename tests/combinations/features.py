@@ -545,6 +545,21 @@ def kueue_topology(s, rng):
         s.quotas = {}
 
 
+@feature(0.2, needs="kueue")
+def kueue_changed_quotas(s, rng):
+    """The queues are written without quota, which ``nominalQuotas`` restores."""
+    args = s.policy["args"]["Kueue"]
+    args["nominalQuotas"] = {}
+    args["localQueueDefaulting"] = False
+    prefix = "for-" if s.has("kueue_manifests") else ""
+    for name, spec in args["clusterQueues"].items():
+        spec["resourceGroups"] = json.loads(json.dumps(spec["resourceGroups"]))  # the queues share them
+        for flavor in spec["resourceGroups"][0]["flavors"]:
+            quota = flavor["resources"][0]
+            args["nominalQuotas"][f"{prefix}{name}/{flavor.get('name', 'default')}"] = {"cpu": quota["nominalQuota"]}
+            quota["nominalQuota"] = 0
+
+
 @feature(0.4, needs="kueue")
 def kueue_manifests(s, rng):
     """The queues come as Kueue's objects, with LocalQueues that lead to them and a Cohort."""

@@ -38,6 +38,7 @@ from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, namespace_of, selected_labels
 from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
@@ -51,7 +52,9 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     """Read the objects of a dump, and note in ``record`` those that cannot be read."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
-        objects = objects_in(dump.documents(), None, also=[HorizontalPodAutoscaler])
+        objects = objects_in(dump.documents(), None, also=[HorizontalPodAutoscaler], ignored=KUEUE_CONFIGURATION)
+    for manifest in dump.queues:
+        record.objects.add(manifest)
     for warning in caught:
         text = str(warning.message)
         if skipped := getattr(warning.message, "skipped", None):

@@ -366,7 +366,7 @@ _BODIES = {
         spec=_each("podGroups podGroupTemplates", _GROUP) | _KUEUE_WORKLOAD,
         status=_fields(admission=_fields("clusterQueue"), conditions=_CONDITION),
     ),
-    "ClusterQueue": _fields(spec=_CLUSTER_QUEUE),
+    "ClusterQueue": _fields(spec=_CLUSTER_QUEUE, status=_fields(fairSharing={})),
     "Cohort": _fields(spec=_QUOTAS | _fields("parent parentName")),
     "LocalQueue": _fields(spec=_fields("clusterQueue stopPolicy", fairSharing=_fields("weight"))),
     "ResourceFlavor": _fields(

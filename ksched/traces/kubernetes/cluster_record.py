@@ -399,8 +399,9 @@ class _Builder:
         specs = list(map(self._spec, self._pods))
         nodes = pd.DataFrame([{**node_sizes(node), **life} for node, life in self._nodes])
         nodes = nodes.dropna(axis="columns", how="all")
+        jobs = self._job_table(specs)
         trace = from_jobs(
-            _ObjectRows.of(self._job_table(specs), name, self._pod_place),
+            _ObjectRows.of(jobs, name, self._pod_place),
             _ObjectRows.of(nodes, name, self._node_place) if self._nodes else None,
             name=name,
             units=_UNITS,
@@ -418,6 +419,8 @@ class _Builder:
         objects = [*self._objects.needed(namespaces, self._claims), *self._owners(), *self._record.device_objects]
         if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
+        if end is not None:
+            objects += self._objects.kueue.replayable(_admitting_queues(jobs), self._record.warn)
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
@@ -511,6 +514,14 @@ class _Builder:
         for name in rows[0]:
             nodes = with_column(nodes, name, [row[name] for row in rows])
         return nodes
+
+
+def _admitting_queues(jobs: pd.DataFrame) -> set[str]:
+    """Name the LocalQueues of Kueue whose jobs have run, as ``namespace/name``."""
+    if not {"labels", "queue", "start"} <= set(jobs):
+        return set()
+    admitted = jobs[jobs["start"].notna() & jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
+    return set(admitted["tenant"] + "/" + admitted["queue"])
 
 
 def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:

@@ -21,6 +21,8 @@ from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, GroupKind
+from ksched.traces.kubernetes.reduction import at
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
@@ -65,11 +67,11 @@ def workload_titles(trace: Trace) -> list[str]:
 
 @per_trace
 def recorded_objects(trace: Trace) -> tuple[KubeObject, ...]:
-    """Parse the table ``objects``, without the autoscalers, which must not act in a replay."""
+    """Parse the table ``objects``, without Kueue's and without the autoscalers, which must not act in a replay."""
     return tuple(
         parse(manifest, where=where, lenient=True)
         for manifest, where in _manifests(trace)
-        if manifest.get("kind") != HorizontalPodAutoscaler.KIND
+        if manifest.get("kind") != HorizontalPodAutoscaler.KIND and GroupKind.of(manifest) not in KUEUE_CONFIGURATION
     )
 
 
@@ -80,6 +82,16 @@ def recorded_autoscalers(trace: Trace) -> list[HorizontalPodAutoscaler]:
         for manifest, _ in _manifests(trace)
         if manifest.get("kind") == HorizontalPodAutoscaler.KIND
     ]
+
+
+def recorded_queues(trace: Trace) -> list[dict[str, Any]]:
+    """List the manifests of Kueue's configuration. Of two with one name, as after a merge, the later one counts."""
+    by_name = {
+        (manifest["kind"], at(manifest, "metadata.namespace"), at(manifest, "metadata.name")): manifest
+        for manifest, _ in _manifests(trace)
+        if GroupKind.of(manifest) in KUEUE_CONFIGURATION
+    }
+    return list(by_name.values())
 
 
 def _manifests(trace: Trace) -> Iterator[tuple[dict[str, Any], str]]:

@@ -57,7 +57,7 @@ _OBJECT_FIELDS: dict[str, tuple[str, ...]] = {
 KINDS = frozenset(_OBJECT_FIELDS)
 """The kinds beside nodes and pods that every import reads."""
 _OBJECT_FIELDS["HorizontalPodAutoscaler"] = ("spec",)  # only of a dump: a history has the pods that it added
-_OBJECT_FIELDS |= {kind: ("spec", "value") for _, kind in KUEUE_CONFIGURATION}
+_OBJECT_FIELDS |= {kind: ("spec", "value", "status.fairSharing") for _, kind in KUEUE_CONFIGURATION}
 _SCORING_PROFILES = ("gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler")
 """Vendors' names for kube-scheduler with its usual filters."""
 _OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")

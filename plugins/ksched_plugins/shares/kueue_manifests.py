@@ -22,6 +22,7 @@ from ksched_plugins.shares.kueue_spec import (
     QueueWeight,
     ResourceGroup,
     StopPolicy,
+    with_nominal_quota,
 )
 from ksched_plugins.shares.quota import Flavor
 
@@ -100,6 +101,7 @@ class KueueObjects:
             if name not in self.cluster_queues:
                 problem = f"localQueues: {local!r} belongs to {name!r}, which is no ClusterQueue"
                 raise InputError(problem, hint=f"known: {', '.join(self.cluster_queues)}")
+        self._change_quotas(args)
         self.warnings: list[str] = []
         self.has_topology = False
         self.flavors: dict[str, Flavor] = {}
@@ -131,6 +133,15 @@ class KueueObjects:
             self.cohorts[name] = _spec(CohortSpec, document, path, data)
         else:
             self._flavors[name] = (document, path, data)  # checked if a queue uses it
+
+    def _change_quotas(self, args: KueueArgs) -> None:
+        for target, amounts in args.nominal_quotas.items():
+            name = target.partition("/")[0]
+            if name not in self.cluster_queues:
+                problem = f"there is no ClusterQueue {name!r} whose quota could change"
+                raise InputError(problem, hint=f"known: {', '.join(self.cluster_queues)}")
+            for resource, amount in amounts.items():
+                self.cluster_queues[name] = with_nominal_quota(self.cluster_queues[name], target, resource, amount)
 
     def _read_flavors(self, queue: str, spec: ClusterQueueSpec) -> None:
         for name in (flavor.name for group in spec.resource_groups for flavor in group.flavors):

@@ -208,7 +208,10 @@ class KueueArgs(PluginArgs):
     the ClusterQueue it belongs to; "*" stands for all others; without an entry the ClusterQueue of that name is meant.
     ``localQueueFrom``: which of the three it is, by default the first that a pod names. ``fairSharing``: absent as in
     Kueue means off, ``{}`` on. ``quotaCheckStrategy``: whether resources without a quota keep a workload out
-    (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared)."""
+    (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared). ``nominalQuotas``: ClusterQueue, or
+    ``queue/flavor`` -> resource -> an amount that replaces its nominalQuota; ``gpu`` stands for any vendor's.
+    ``localQueueDefaulting``: whether a LocalQueue named default gets the workloads that name no queue. On a cluster's
+    history, the recorded objects are the default ``manifests``."""
 
     cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(default_factory=dict)
     file: InputFile = ""
@@ -217,6 +220,8 @@ class KueueArgs(PluginArgs):
     local_queue_from: By | None = None
     fair_sharing: FairSharing | None = None
     quota_check_strategy: Literal["BlockUndeclared", "IgnoreUndeclared"] = "BlockUndeclared"
+    nominal_quotas: dict[str, dict[str, Amount]] = Field(default_factory=dict)
+    local_queue_defaulting: bool = True
 
     @model_validator(mode="before")
     @classmethod
@@ -237,7 +242,9 @@ class KueueArgs(PluginArgs):
         if self.file or self.manifests:
             return self  # checked when they are read
         if not self.cluster_queues:
-            raise ValueError("Kueue needs queues: give 'clusterQueues', 'manifests' or 'file'")
+            raise ValueError(
+                "Kueue needs queues: give 'clusterQueues', 'manifests' or 'file', or a trace that has them"
+            )
         for local, name in self.local_queues.items():
             if name not in self.cluster_queues:
                 known = ", ".join(self.cluster_queues)
@@ -245,6 +252,32 @@ class KueueArgs(PluginArgs):
                     f"localQueues: {local!r} belongs to {name!r}, which is no ClusterQueue; known: {known}"
                 )
         return self
+
+
+def with_nominal_quota(spec: ClusterQueueSpec, target: str, resource: str, amount: Amount) -> ClusterQueueSpec:
+    """Replace one quota of a queue. ``target`` is its name, or ``queue/flavor``.
+
+    Raises:
+        InputError: The queue has no such quota or several, or the amount is negative.
+    """
+    queue, _, wanted = target.partition("/")
+    data = spec.model_dump(by_alias=True)
+    flavors = [flavor for group in data["resourceGroups"] for flavor in group["flavors"]]
+    quotas = [(flavor["name"], quota) for flavor in flavors for quota in flavor["resources"]]
+    names = (resource, *WHOLE_GPU_RESOURCES) if resource == "gpu" else (resource,)
+    matches = [quota for flavor, quota in quotas if wanted in ("", flavor) and quota["name"] in names]
+    if len(matches) != 1:
+        known = ", ".join(f"{queue}/{flavor}:{quota['name']}={quota['nominalQuota']}" for flavor, quota in quotas)
+        problem = f"ClusterQueue {target} has {'several quotas' if matches else 'no quota'} for {resource}"
+        raise InputError(problem, hint=f"choose one of: {known}")
+    milli = Quantity.parse(amount).milli_value()
+    if milli < 0:
+        raise InputError(f"the quota of {target} for {resource} is negative", hint="write 0 or more")
+    (quota,) = matches
+    quota["nominalQuota"] = amount
+    if quota["lendingLimit"] is not None and Quantity.parse(quota["lendingLimit"]).milli_value() > milli:
+        quota["lendingLimit"] = amount
+    return ClusterQueueSpec.model_validate(data)
 
 
 def requests_of(pod: PodView) -> dict[str, int]:

@@ -151,7 +151,7 @@ class Submissions:
         return found
 
     def _queue_name(self, namespace: str, labels: Mapping[str, str]) -> str | None:
-        has_default = (namespace, _DEFAULT_QUEUE) in self._objects.local_queues
+        has_default = self._args.local_queue_defaulting and (namespace, _DEFAULT_QUEUE) in self._objects.local_queues
         return labels.get(QUEUE_NAME) or (_DEFAULT_QUEUE if has_default else None)
 
     def _of_owner_name(self, pod: PodView, name: str) -> Submission:

@@ -1,0 +1,163 @@
+"""Kueue's configuration in a history: the last state of each object, in a form that the plugin Kueue can replay.
+
+The plugin refuses what it does not model. Nobody can edit a history, so here such parts are replaced, with a warning.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from copy import deepcopy
+from typing import Any, Protocol
+
+from ksched.objects.unmodelled import KUEUE_GROUP
+from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
+
+_VERSION = f"{KUEUE_GROUP}/v1beta2"
+"""The plugin reads the fields of every version under this one."""
+_UNLIMITED = "ksched-unlimited"
+_NO_CHECKS = "admission checks are not modelled, so jobs start as soon as they have quota"
+_UNMODELLED = {
+    "admissionChecks": _NO_CHECKS,
+    "admissionChecksStrategy": _NO_CHECKS,
+    "admissionScope": "admission fair sharing is not modelled, so jobs are admitted by priority and age",
+    "concurrentAdmissionPolicy": "concurrent admission is not modelled, so jobs stay in their first flavor",
+}
+_HINT = (
+    f"let `ksched record` get, list and watch the resources of {KUEUE_GROUP}, give an audit log a snapshot with "
+    "--initial, or name a file of manifests in the argument 'file' of the plugin Kueue"
+)
+_NAMED = 3
+
+
+class _Warn(Protocol):
+    def __call__(self, kind: str, text: str, *, count: int, names: list[str], hint: str) -> None: ...
+
+
+class QueueConfiguration:
+    """Collects the states of Kueue's queues, flavors, priority classes, cohorts and topologies."""
+
+    def __init__(self) -> None:
+        self._objects: defaultdict[str, dict[str, Json]] = defaultdict(dict)
+        """By kind and name. The name of a LocalQueue includes its namespace."""
+        self._changed: set[str] = set()
+
+    def add(self, manifest: Mapping[str, Any]) -> None:
+        """Add or replace an object. A queue is stopped only if it was in all its states."""
+        kind = manifest["kind"]
+        name = at(manifest, "metadata.name") or ""
+        if kind == "LocalQueue":
+            name = f"{namespace_of(manifest)}/{name}"
+        new = _blank(kind, name) | picked(reduced_object(manifest), ("spec", "value", "status"))
+        spec = new["spec"]
+        for former in ("cohort", "parent"):  # their names before v1beta2
+            if value := spec.pop(former, None):
+                spec[f"{former}Name"] = value
+        if spec.get("stopPolicy") == "None":
+            del spec["stopPolicy"]
+        if (old := self._objects[kind].get(name)) is not None:
+            if (old["spec"], old.get("value")) != (spec, new.get("value")):
+                self._changed.add(f"{kind} {name}")
+            if "stopPolicy" not in old["spec"]:
+                spec.pop("stopPolicy", None)
+        self._objects[kind][name] = new
+
+    def replayable(self, admitting: Collection[str], warn: _Warn) -> list[Json]:
+        """List the objects for a trace; none if they would limit no job.
+
+        Args:
+            admitting: The LocalQueues whose jobs have run, as ``namespace/name``.
+            warn: Receives what is missing, has changed or is not modelled.
+        """
+        objects = _Objects(deepcopy(self._objects), warn)
+        unknown = [name for name in admitting if not objects.has_quota(name)]
+        text = "LocalQueues or their ClusterQueues are missing, so their jobs wait for no quota"
+        objects.warn("missing-kind", text, unknown, _HINT)
+        if len(unknown) == len(admitting):
+            return []
+        text = "Kueue's configuration changed during the history, but its last state applies throughout"
+        objects.warn("changed-quota", text, self._changed)
+        objects.drop_unmodelled()
+        objects.flatten_cohorts()
+        objects.add_missing_flavors()
+        if unknown:
+            objects.add_unlimited(unknown)
+        return objects.listed()
+
+
+def _blank(kind: str, name: str) -> Json:
+    namespace, _, name = name.rpartition("/")
+    metadata = {"name": name, "namespace": namespace}
+    return {"apiVersion": _VERSION, "kind": kind, "metadata": picked(metadata, metadata), "spec": {}}
+
+
+def _flavors(obj: Json) -> list[Json]:
+    return [flavor for group in obj["spec"].get("resourceGroups", ()) for flavor in group.get("flavors", ())]
+
+
+class _Objects:
+    """A copy of the configuration, while it is adapted."""
+
+    def __init__(self, objects: defaultdict[str, dict[str, Json]], warn: _Warn) -> None:
+        self._objects = objects
+        self._warn = warn
+        # A queue without quota admits nothing, like one that does not exist.
+        self._queues = {name: queue for name, queue in objects["ClusterQueue"].items() if _flavors(queue)}
+        objects["ClusterQueue"] = self._queues
+
+    def warn(self, kind: str, text: str, concerned: Iterable[str], hint: str = "") -> None:
+        if names := sorted(concerned):
+            more = f" and {len(names) - _NAMED:,} more" if names[_NAMED:] else ""
+            self._warn(kind, f"{text} ({', '.join(names[:_NAMED])}{more})", count=len(names), names=names, hint=hint)
+
+    def has_quota(self, local_queue: str) -> bool:
+        return at(self._objects["LocalQueue"].get(local_queue), "spec.clusterQueue") in self._queues
+
+    def _put(self, kind: str, name: str, spec: Json) -> None:
+        self._objects[kind][name] = _blank(kind, name) | {"spec": spec}
+
+    def drop_unmodelled(self) -> None:
+        for field, text in _UNMODELLED.items():
+            users = []
+            for name, queue in self._queues.items():
+                value = queue["spec"].pop(field, None)
+                if value and value != {"admissionMode": "NoAdmissionFairSharing"}:
+                    users.append(f"ClusterQueue {name}")
+            self.warn("unmodelled-queueing", text, users)
+
+    def flatten_cohorts(self) -> None:
+        """Move queues to the root of their tree. The quota of an inner cohort becomes a queue that only lends."""
+        cohorts = self._objects["Cohort"]
+        parents = {name: parent for name, cohort in cohorts.items() if (parent := at(cohort, "spec.parentName"))}
+        text = "nested cohorts are not modelled, so the queues of a tree borrow as equals, without its cohorts' limits"
+        self.warn("unmodelled-queueing", text, (f"Cohort {name}" for name in parents))
+        for name in parents:
+            cohort = cohorts.pop(name)
+            for flavor in _flavors(cohort):
+                flavor["resources"] = [picked(quota, ("name", "nominalQuota")) for quota in flavor.get("resources", ())]
+            if _flavors(cohort):
+                spec = {"cohortName": name, "resourceGroups": cohort["spec"]["resourceGroups"]}
+                self._put("ClusterQueue", f"ksched-cohort-{name}", spec)
+        for queue in self._queues.values():
+            spec = queue["spec"]
+            for _ in parents:  # the api-server accepts a cycle
+                if spec.get("cohortName") not in parents:
+                    break
+                spec["cohortName"] = parents[spec["cohortName"]]
+
+    def add_missing_flavors(self) -> None:
+        used = {flavor.get("name", "") for queue in self._queues.values() for flavor in _flavors(queue)}
+        missing = used - self._objects["ResourceFlavor"].keys()
+        self.warn("missing-kind", "ResourceFlavors are missing, so their quota is valid on any node", missing, _HINT)
+        for name in missing:
+            self._put("ResourceFlavor", name, {})
+
+    def add_unlimited(self, local_queues: Iterable[str]) -> None:
+        flavor = {"name": _UNLIMITED, "resources": [{"name": "pods", "nominalQuota": "1G"}]}
+        self._put("ResourceFlavor", _UNLIMITED, {})
+        self._put("ClusterQueue", _UNLIMITED, {"resourceGroups": [{"flavors": [flavor]}]})
+        for name in local_queues:
+            self._put("LocalQueue", name, {"clusterQueue": _UNLIMITED})
+
+    def listed(self) -> list[Json]:
+        return [self._objects[kind][name] for kind in sorted(self._objects) for name in sorted(self._objects[kind])]

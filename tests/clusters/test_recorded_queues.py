@@ -1,0 +1,149 @@
+"""Kueue's configuration goes from a history into its trace, and every policy runs under it."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+import ksched
+from ksched.errors import InputError
+from ksched.experiments import load_experiment, make_plan
+from ksched.experiments.of_trace import TraceStudy
+from ksched.traces import write_trace
+from ksched.traces.formats.kubectl import read_dump
+from ksched.traces.kubernetes.cluster_record import ClusterRecord
+from ksched.traces.kubernetes.dump_files import DumpFiles
+from ksched.traces.kubernetes.recorded import recorded_queues
+from tests.clusters.test_allowed_fields import snapshot
+from tests.clusters.test_dump_files import printed
+
+BEGIN = 1_800_000_000
+ONE_BY_ONE = [0, 100, 200, 300]
+IN_PAIRS = [0, 0, 100, 100]
+AT_ONCE = [0, 0, 0, 0]
+
+
+def kueue(kind, name, **spec):
+    metadata = {"name": name, "namespace": "ml"}
+    return {"apiVersion": "kueue.x-k8s.io/v1beta1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def quota(cpus, **limits):
+    resources = [{"name": "cpu", "nominalQuota": cpus, **limits}]
+    return {"resourceGroups": [{"flavors": [{"name": "any", "resources": resources}]}]}
+
+
+def queue(cpus=1, **spec):
+    return kueue("ClusterQueue", "team", **quota(cpus), **spec)
+
+
+FLAVOR = kueue("ResourceFlavor", "any")
+LOCAL = kueue("LocalQueue", "default", clusterQueue="team")
+
+
+@pytest.fixture(autouse=True)
+def in_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def history(*objects, queues=("default",) * 4, apart_s=0):
+    """Import a recording with one pod in each of these queues, which runs for 100 s."""
+    size = {"cpu": "8", "memory": "8Gi", "pods": "9"}
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"allocatable": size}}
+    changes = [(0, "LISTED", obj) for obj in (node, *objects)]
+    for number, name in enumerate(queues):
+        labels = {"kueue.x-k8s.io/queue-name": name} if name else {}
+        pod = {"kind": "Pod", "metadata": {"name": f"p{number}", "namespace": "ml", "labels": labels}}
+        spec = {"containers": [{"name": "c", "resources": {"requests": {"cpu": "1", "memory": "1Gi"}}}]}
+        changes.append((apart_s * number, "ADDED", pod | {"apiVersion": "v1", "spec": spec}))
+        changes.append((100 * number, "MODIFIED", pod | {"spec": {"nodeName": "n"}}))
+        changes.append((100 * number + 100, "MODIFIED", pod | {"status": {"phase": "Succeeded"}}))
+    lines = [{"format": "ksched.dev/recording/v1", "type": "HEADER", "time": BEGIN, "jobs": True}]
+    lines += [{"type": change, "time": BEGIN + time, "object": obj} for time, change, obj in changes]
+    Path("recording.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in lines))
+    return ksched.load_trace("recording", data="recording.jsonl")
+
+
+def waits(trace, policy="default"):
+    return sorted(ksched.start_trace(trace, policy=policy).finish()["jobs"]["wait_s"].round())
+
+
+@pytest.mark.parametrize(
+    ("policy", "expected"),
+    [
+        ("default", ONE_BY_ONE),
+        ("Kueue", ONE_BY_ONE),
+        ("fcfs+MostAllocated", ONE_BY_ONE),
+        ({"disable": ["Kueue"]}, AT_ONCE),
+        ({"args": {"Kueue": {"nominalQuotas": {"team": {"cpu": 2}}}}}, IN_PAIRS),
+        ({"args": {"Kueue": {"clusterQueues": {"team": quota(2)}}}}, IN_PAIRS),
+    ],
+)
+def test_a_policy_runs_under_the_recorded_quota_unless_it_says_otherwise(policy, expected):
+    trace = history(FLAVOR, LOCAL, queue())
+    assert not trace.manifest.warnings
+    assert waits(trace, policy) == expected
+
+
+TREE = kueue("Cohort", "inner", parent="root"), kueue("Cohort", "other", parentName="root", **quota(1, lendingLimit=0))
+
+
+@pytest.mark.parametrize(
+    ("objects", "kind", "name", "expected"),
+    [
+        ([], "missing-kind", "ml/default", AT_ONCE),
+        ([FLAVOR, queue()], "missing-kind", "ml/default", AT_ONCE),
+        ([LOCAL, queue(), kueue("ClusterQueue", "empty")], "missing-kind", "any", ONE_BY_ONE),
+        ([FLAVOR, LOCAL, queue(), queue(2, stopPolicy="Hold")], "changed-quota", "ClusterQueue team", IN_PAIRS),
+        ([FLAVOR, LOCAL, queue(admissionChecks=["a"])], "unmodelled-queueing", "ClusterQueue team", ONE_BY_ONE),
+        ([FLAVOR, LOCAL, queue(cohort="inner"), *TREE], "unmodelled-queueing", "Cohort inner", IN_PAIRS),
+    ],
+)
+def test_what_is_missing_or_not_modelled_warns_and_blocks_no_job(objects, kind, name, expected):
+    trace = history(*objects)
+    assert [(warning.kind, warning.names[0]) for warning in trace.manifest.warnings] == [(kind, name)]
+    assert waits(trace) == expected
+
+
+def test_jobs_without_a_known_queue_need_no_quota():
+    assert waits(history(FLAVOR, LOCAL, queue(), queues=("default", "default", "gone", None))) == [0, 0, 0, 100]
+
+
+def test_compare_gives_all_policies_the_queues_of_an_edited_and_resampled_trace():
+    fair = queue() | {"status": {"fairSharing": {"weightedShare": 0}}}
+    trace = history(FLAVOR, LOCAL, fair, queues=["default"] * 20, apart_s=10)
+    write_trace(trace, Path("history"))
+    printed("traces", "edit", "history", "--nodes", "2", "-o", "edited")
+    Path("mine.yaml").write_text("{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration}")
+    study = TraceStudy(("mine.yaml",), loads=(2,), draws=1, quotas=("team/any:cpu=3",))
+    changes = {}
+    for run in make_plan(load_experiment("edited", study=study)).runs:
+        args = run.spec.scheduler.load().profiles[0].args["Kueue"]
+        assert (args["manifests"], args["fairSharing"]) == (recorded_queues(trace), {})
+        changes |= {cell["policy"]: args.get("nominalQuotas") for cell in run.cells}
+    assert changes == {"default": None, "mine": None, "best-fit": None, "team-any-cpu-3": {"team/any": {"cpu": "3"}}}
+
+
+def test_a_wrong_quota_is_refused_with_the_choices():
+    write_trace(history(FLAVOR, LOCAL, queue()), Path("history"))
+    errors = {
+        "team=2": "QUEUE:RESOURCE=AMOUNT",
+        "tema:cpu=2": "known: team",
+        "team:gpu=2": "team/any:cpu=1",
+        "team:cpu=-1": "negative",
+        "team:cpu=many": "many",
+        "team:cpu=1,team:cpu=2": "twice",
+    }
+    for text, message in errors.items():
+        with pytest.raises(InputError, match=message):
+            load_experiment("history", study=TraceStudy(quotas=(text,)))
+
+
+def test_a_snapshot_supplies_the_queues(monkeypatch):
+    record = ClusterRecord()
+    read_dump(DumpFiles([snapshot([FLAVOR, LOCAL, queue()], Path("cluster.json"), monkeypatch)]), record)
+    objects = record.objects.kueue.replayable(["ml/default"], record.warn)
+    assert objects == recorded_queues(history(FLAVOR, LOCAL, queue()))
+    assert not record.warnings
