@@ -63,6 +63,8 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
     is_only_deleted = ~has_run_time & valid(pods, "t_end")[last]  # a replay deletes it too
     completed = ~is_waiting & ~services(trace)[rows] & (count(last[is_only_deleted]) == 0)
     end = start[last] + column(pods, "run_us")[last]
+    if is_history:  # the run time may include the work of earlier pods
+        end = np.where(valid(pods, "t_end")[last], column(pods, "t_end")[last], end)
     jct = longest(end - column(trace.workloads, "t_submit")[job[last]])
     restarts = count(np.arange(len(pods))) - count(last)
     return pa.table(

@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.report.analysis.unmeasured import has_horizon
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import REPLICA_KEY, RunTables
 
 Figures = Mapping[str, float]
 """The result of :func:`beside_recorded`."""
@@ -43,12 +43,20 @@ def _common_jobs(run: RunTables, recorded: pd.DataFrame) -> pd.DataFrame:
     recorded = recorded.reindex(columns=_COLUMNS)  # releases up to 0.5 stored only the times
     jobs = run.job_records.merge(recorded.add_prefix("recorded_"), left_on="job", right_on="recorded_job")
     jobs["completed"] = jobs["state"] == states.COMPLETED
+    if jobs["restarts"].any():
+        jobs["restarts"] = restarts_after_binding(run.pods).reindex(jobs["job"], fill_value=0).to_numpy()
     jobs = jobs.filter(regex="(_us|wait_s|jct_s|restarts|completed)$").astype("float64")
     if not has_horizon(run):
         return jobs
     recorded_end_us = jobs["t_submit_us"] + 1e6 * jobs["recorded_jct_s"]
     # The horizon cut off the jobs that had ended on neither side.
     return jobs[jobs["t_end_us"].notna() | (recorded_end_us <= run.run.t_end_us)]
+
+
+def restarts_after_binding(pods: pd.DataFrame) -> pd.Series[int]:
+    """Count by job the pods that had a node and were replaced. A history omits those replaced while pending."""
+    is_replaced = pods.duplicated(REPLICA_KEY, keep="last")
+    return pods["job"][is_replaced & pods["t_scheduled_us"].notna()].astype(str).value_counts()
 
 
 def _figures(jobs: pd.DataFrame) -> dict[str, float]:

@@ -191,7 +191,7 @@ optional:
       job: [text, "As in `jobs`."]
       wait_s: [number, "Real wait of the replica that waited longest, over all its attempts; null: the job never started.", s]
       jct_s: [number, "Real job completion time; null: unknown.", s]
-      restarts: [integer, "Real attempts after the first, summed over its replicas; null unless the trace is a cluster's history."]
+      restarts: [integer, "Real pods that were interrupted on a node and replaced; null unless the trace is a cluster's history."]
       completed: [yes or no, "Whether the last attempt of every replica ran, however it ended. False for a service."]
       censored_wait_s: [number, "The wait so far, if a replica was waiting when it was deleted or the record ended; else null.", s]
 
