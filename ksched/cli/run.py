@@ -91,6 +91,13 @@ Quotas = Annotated[
         "research:gpu=24,production:gpu=8. They are compared with the recorded ones. May be repeated.",
     ),
 ]
+Autoscale = Annotated[
+    bool,
+    typer.Option(
+        "--autoscale",
+        help="For a cluster's history: simulate its autoscaler on the recorded pools, and compare node-hours.",
+    ),
+]
 Until = Annotated[
     str | None,
     typer.Option(
@@ -148,6 +155,7 @@ def compare(
     policy: Policies = None,
     load: Loads = None,
     quota: Quotas = None,
+    autoscale: Autoscale = False,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
@@ -157,7 +165,9 @@ def compare(
     from ksched.experiments.of_trace import TraceStudy
     from ksched.report.analysis.precision import parse_target
 
-    study = TraceStudy(tuple(policy or ()), _parse_loads(load or ()), draws, quotas=tuple(quota or ()))
+    study = TraceStudy(
+        tuple(policy or ()), _parse_loads(load or ()), draws, quotas=tuple(quota or ()), autoscales=autoscale
+    )
     path = _one_path(experiment, output, dry_run=dry_run)
     plan_study = partial(_plan, path, only, data, yes)
     plan = plan_study(study)
@@ -176,7 +186,7 @@ def compare(
         figures = (plan.experiment.figures or None) if figures is None else figures
         jobs = jobs or min(default_jobs(), len(plan.selected))
         report_if_changed(sweep.directory, figures=figures, jobs=jobs, verbose=verbose)
-    if policy or load or quota:
+    if policy or load or quota or autoscale:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)

@@ -50,7 +50,7 @@ def read_pilot(pilot: Sweep, study: TraceStudy) -> PilotFinding:
     suspensions = all_metrics([])["job_suspensions"]
     preempts = any(suspensions(tables[policy]).get("", 0) > 0 for policy in pilot.plan.experiment.focus)
     study = replace(study, preempts=preempts)
-    if _has_waits(tables[DEFAULT]):
+    if study.autoscales or _has_waits(tables[DEFAULT]):  # node-hours differ without waits too
         return PilotFinding(study)
     warning = f"no job waits under {DEFAULT}, so no policy can start one sooner; "
     warning += _advice(workload_profile(tables[DEFAULT]), study)

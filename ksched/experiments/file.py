@@ -197,6 +197,8 @@ def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
         hints["--load"] = f"write 'edit: {{load: {study.loads[0]:g}}}' under 'trace'"
     if study.quotas:
         hints["--quota"] = "add a policy with 'args: {Kueue: {nominalQuotas: {QUEUE: {RESOURCE: AMOUNT}}}}'"
+    if study.autoscales:
+        hints["--autoscale"] = "write 'autoscaling: {recorded: true}'"
     for option, hint in hints.items():
         raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
 

@@ -34,6 +34,7 @@ from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, requi
 from ksched.traces.load import requests
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
+from ksched.traces.scaled_pools import scaled_pools
 from ksched.traces.trace import MANIFEST, Trace, valid
 
 _DRAWS = 12
@@ -56,6 +57,7 @@ class TraceStudy:
         has_waits: False if no job waits on the trace itself, so that its draws are not worth running.
         preempts: Whether a policy under study suspends running jobs, so that its rival should too.
         quotas: Changes to the recorded quotas that are under study, as for ``--quota``.
+        autoscales: Whether the autoscaler of a cluster's history is simulated.
     """
 
     policies: tuple[str, ...] = ()
@@ -64,6 +66,7 @@ class TraceStudy:
     has_waits: bool = True
     preempts: bool = False
     quotas: tuple[str, ...] = ()
+    autoscales: bool = False
 
 
 class _Policy(NamedTuple):
@@ -112,6 +115,9 @@ class _ExperimentWriter:
             self._mode = "timestamp"
         self._is_timed = self._mode == "timestamp"
         self._queues = recorded_queues(trace) if self._is_timed else []
+        if study.autoscales and not (self._is_timed and scaled_pools(trace)):
+            hint = "it needs a recording or an audit log in which a pool grows or is scaled down"
+            raise InputError("this trace shows no autoscaler at work", where="--autoscale", hint=hint)
         is_recorded = trace.manifest.generator is None and not is_cluster(trace)
         is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
         self._has_queue_policies = self._seeks_verdict and is_batch
@@ -129,7 +135,10 @@ class _ExperimentWriter:
         yield "baseline: {policy: default}"
         if studied:
             yield f"focus: {_flow(list(studied))}"
-        if (study.policies or study.quotas) and self._is_timed:
+        if study.autoscales:
+            yield "primary: [node_hours, job_wait_mean]"
+            yield "autoscaling: {recorded: true}"
+        elif (study.policies or study.quotas) and self._is_timed:
             yield "# Every further primary metric makes a verdict harder to reach."
             yield "primary: [job_wait_mean]"
         elif self._has_queue_policies:
@@ -160,6 +169,8 @@ class _ExperimentWriter:
             return f"Is {' or '.join(studied)} better than kube-scheduler's default profile with the recorded quotas?"
         if studied:
             return f"Is {' or '.join(studied)} better than kube-scheduler's default profile on this trace?"
+        if self._study.autoscales:
+            return "How many node-hours does tighter packing save under the autoscaler, and how long do jobs wait?"
         if not is_cluster(self._trace):
             return "How long do the pods of this trace wait, and how evenly are nodes used, under different policies?"
         if self._mode == "snapshot":

@@ -10,7 +10,7 @@ A feature's package has:
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
   Where its ``LEADING_METRICS`` have values, they are the default primary metrics and the main table, and
-  ``finding(comparison)`` may word the report's first paragraph.
+  ``finding(comparison)`` may word the report's first paragraph. ``explanation(comparison)`` adds sentences below it.
 """
 
 from __future__ import annotations

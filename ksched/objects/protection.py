@@ -20,6 +20,19 @@ DAEMON_SET_POD = "cluster-autoscaler.kubernetes.io/daemonset-pod"
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 """Annotation of pods and nodes: "true" keeps the node. A pod may instead give a duration from its start."""
 _KARPENTER_ANNOTATIONS = (DO_NOT_DISRUPT, "karpenter.sh/do-not-evict", "karpenter.sh/do-not-consolidate")
+TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
+"""Key of the taint on a node that cluster-autoscaler is removing."""
+CANDIDATE = "DeletionCandidateOfClusterAutoscaler"
+"""Key of its PreferNoSchedule taint on an unneeded node."""
+KARPENTER_TAINT = "karpenter.sh/disrupted"
+REMOVAL_TAINTS = {
+    TO_BE_DELETED: "cluster-autoscaler",
+    KARPENTER_TAINT: "karpenter",
+    "karpenter.sh/disruption": "karpenter",  # before 1.0
+}
+"""The autoscaler, by the taint with which it closes a node before it drains it."""
+AUTOSCALER_MARKS = {**REMOVAL_TAINTS, CANDIDATE: "cluster-autoscaler", "karpenter.sh/nodepool": "karpenter"}
+"""The autoscaler, by a taint or label of the nodes that it manages."""
 _REPLICATING = ("ReplicationController", "Job", "ReplicaSet", "StatefulSet")
 
 
@@ -41,6 +54,18 @@ def blocking_volumes(pod: Pod) -> list[str]:
     """List the node-local volumes whose loss the pod's annotation does not allow."""
     safe = pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")
     return [name for name in local_volumes(pod) if name not in safe]
+
+
+def outlasts_scale_down(pod: Pod, *, is_job: bool, has_controller: bool) -> bool:
+    """Return whether a recorded scale-down waits for a pod.
+
+    A service would keep its node for good, so only an annotation counts: the other rules depend on the autoscaler.
+    """
+    if protecting_annotation(pod):
+        return True
+    if not is_job or pod.metadata.annotations.get(SAFE_TO_EVICT) == "true":
+        return False
+    return not has_controller or bool(blocking_volumes(pod))
 
 
 def protecting_annotation(obj: Pod | Node) -> str | None:

@@ -34,6 +34,7 @@ TABLES = (
     "fragmentation",
     "submitters",
     "recorded",
+    "recorded_nodes",
     "never_ran",
     "plugin_values",
     *(table for feature in features.modules() for table in feature.TABLES),

@@ -256,7 +256,13 @@ class Timestamp(Driver):
         )
 
     def warnings(self) -> tuple[str, ...]:
-        return () if self._end.warning is None else (self._end.warning,)
+        warnings = [] if self._end.warning is None else [self._end.warning]
+        if self._source.autoscaler is not None:
+            warnings.append(
+                f"every policy gets the nodes that {self._source.autoscaler} chose in the history; to simulate it, "
+                "use `compare --autoscale` or `autoscaling: {recorded: true}`"
+            )
+        return tuple(warnings)
 
 
 class Inflate(Driver):

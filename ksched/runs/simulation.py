@@ -43,6 +43,7 @@ from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.recorded_schedule import never_ran, recorded_schedule
 from ksched.traces.remarks import remarks
+from ksched.traces.scaled_pools import recorded_nodes
 
 _MANY_PODS = 200_000
 """Pods from which a run's memory matters more than the caches that the next run could reuse."""
@@ -290,6 +291,8 @@ class Simulation:
             optional["recorded"] = recorded
         if self._mode == "timestamp" and (unstarted := never_ran(self._trace)) is not None:
             optional["never_ran"] = unstarted
+        if self._mode == "timestamp" and (lifetimes := recorded_nodes(self._trace)) is not None:
+            optional["recorded_nodes"] = lifetimes
         if self._plugin_values.rows:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None

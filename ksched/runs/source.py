@@ -24,6 +24,7 @@ from ksched.traces.kubernetes.recorded import Daemon, daemons, idle_owner, recor
 from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes, published_objects
 from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
+from ksched.traces.scaled_pools import recorded_autoscaler
 from ksched.traces.specs import priority_classes, shapes_of
 from ksched.traces.trace import forget_traces, per_trace
 
@@ -35,6 +36,8 @@ class Source(NamedTuple):
     replay: Replay | None = None
     node_changes: tuple[NodeChange, ...] = ()
     daemons: tuple[Daemon, ...] = ()
+    autoscaler: str | None = None
+    """The autoscaler whose recorded decisions the nodes follow."""
 
     def nodes(self) -> list[Node]:
         """List the initial nodes."""
@@ -118,7 +121,7 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
         owners = list(map(idle_owner, daemon_sets))
     published = published_objects(trace) if replay.node_ranks is None else ()
     initial = (*priority_classes(trace), *objects, *at_start, *published, *owners)
-    return Source(initial, replay, tuple(changes), tuple(daemon_sets))
+    return Source(initial, replay, tuple(changes), tuple(daemon_sets), recorded_autoscaler(trace))
 
 
 @per_trace

@@ -18,7 +18,7 @@ from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
 from ksched.objects.node_labels import NODE_LABELS, with_well_known_labels
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.pod_metadata import label_text
-from ksched.traces.schema import PROPOSED_NODES, NodeEventKind
+from ksched.traces.schema import PROPOSED_NODES, Departure, NodeEventKind
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid
 
@@ -37,6 +37,7 @@ Row = Mapping[str, Any]
 
 
 Action = Literal["join", "change", "leave", "evict"]
+_DEPARTURES = {departure.value: departure for departure in Departure}
 _TAINTING = (NodeEventKind.TAINT, NodeEventKind.UNTAINT)
 _READY_AGAIN = (NodeEventKind.READY, NodeEventKind.ADD, NodeEventKind.REMOVE)
 
@@ -44,12 +45,29 @@ _READY_AGAIN = (NodeEventKind.READY, NodeEventKind.ADD, NodeEventKind.REMOVE)
 class NodeChange(NamedTuple):
     """A change of one node at ``time_ns``. ``objects`` are the Node and its published objects, in their latest state.
 
-    ``leave`` removes the node with its pods. ``evict`` removes only the pods, after the node was unready for too long.
+    ``leave`` removes the node with its pods. ``evict`` removes only the pods. ``departure`` says how.
     """
 
     time_ns: int
     action: Action
     objects: tuple[KubeObject, ...]
+    departure: Departure = Departure.CRASH
+
+
+class Lifetime(NamedTuple):
+    """A stay of the nodes of a ``row`` in the cluster, in us from the first submission."""
+
+    row: int
+    begin_us: int
+    end_us: int | None = None
+    departure: Departure | None = None
+
+
+class _Step(NamedTuple):
+    t_us: int
+    action: Action
+    hardware: Row
+    departure: Departure = Departure.CRASH
 
 
 def cluster_nodes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS, ranks: Array | None = None) -> list[Node]:
@@ -96,12 +114,29 @@ def node_changes(trace: Trace, *, max_pods: int = DEFAULT_MAX_PODS) -> list[Node
     changes, named_gpus = [], names_gpus(trace)
     for number, events in _histories(trace).items():
         names = node_names(trace.nodes.slice(number, 1).to_pylist()[0])
-        for t_us, action, machine in _life(_Machine(trace, number, events), events, origin):
+        for t_us, action, machine, departure in _life(_Machine(trace, number, events), events, origin):
             node = Node.model_validate(_node(machine, max_pods, recorded, named_gpus))
             for name in names:
                 beside = _published(machine["details"], name) if action in ("join", "leave") else ()
-                changes.append(NodeChange((t_us - origin) * 1000, action, (_named(node, name), *beside)))
+                changes.append(NodeChange((t_us - origin) * 1000, action, (_named(node, name), *beside), departure))
     return sorted(changes, key=lambda change: change.time_ns)
+
+
+def node_lifetimes(trace: Trace) -> list[Lifetime]:
+    """List the stays of all nodes from the first submission on, by row."""
+    origin = first_submission(trace)
+    histories = _histories(trace)
+    lives = []
+    for row, is_there in enumerate(there_at_start(trace)):
+        if is_there:
+            lives.append(Lifetime(row, 0))
+        if events := histories.get(row):
+            for step in _life(_Machine(trace, row, events), events, origin):
+                if step.action == "join":
+                    lives.append(Lifetime(row, step.t_us - origin))
+                elif step.action == "leave":
+                    lives[-1] = lives[-1]._replace(end_us=step.t_us - origin, departure=step.departure)
+    return lives
 
 
 def later_nodes(trace: Trace) -> list[Node]:
@@ -120,8 +155,12 @@ def published_objects(trace: Trace) -> list[KubeObject]:
 
 def node_objects(trace: Trace, row: Row, name: str, *, max_pods: int) -> tuple[KubeObject, ...]:
     """Build a further Node of a trace from a row of ``nodes``, and the objects that its drivers publish."""
-    node = Node.model_validate(_node(row, max_pods, _has_recorded_nodes(trace), names_gpus(trace)))
-    return _named(node, name), *_published(row["details"], name)
+    return node_of_row(trace, row, name, max_pods=max_pods), *_published(row["details"], name)
+
+
+def node_of_row(trace: Trace, row: Row, name: str, *, max_pods: int = DEFAULT_MAX_PODS) -> Node:
+    """Build a Node from a row of ``nodes``."""
+    return _named(Node.model_validate(_node(row, max_pods, _has_recorded_nodes(trace), names_gpus(trace))), name)
 
 
 def device_pool(node: str, number: int) -> str:
@@ -141,6 +180,7 @@ def _published(text: str | None, name: str) -> Iterator[KubeObject]:
         yield ResourceSlice.model_validate({"metadata": {"name": f"{name}.{number}"}, "spec": spec})
 
 
+@per_trace
 def names_gpus(trace: Trace) -> bool:
     """Return whether GPUs keep their recorded resource name. All nodes and GPU pods must be from a cluster."""
     if trace.nodes["details"].null_count:
@@ -240,7 +280,8 @@ def _histories(trace: Trace) -> dict[int, list[Row]]:
         if t_add:
             events.insert(0, {"t": t_add, "kind": NodeEventKind.ADD})
         if t_remove is not None:
-            events.append({"t": t_remove, "kind": NodeEventKind.REMOVE})
+            details = json.loads(nodes["details"][row].as_py() or "{}")
+            events.append({"t": t_remove, "kind": NodeEventKind.REMOVE, "value": details.get("departure")})
         found[row] = events
     return dict(sorted(found.items()))
 
@@ -297,20 +338,26 @@ def _at_start(trace: Trace) -> dict[int, _Machine]:
     return found
 
 
-def _life(machine: _Machine, events: Sequence[Row], origin: int) -> Iterator[tuple[int, Action, Row]]:
-    """Yield (time, action, hardware) of a node after ``origin``."""
+def _life(machine: _Machine, events: Sequence[Row], origin: int) -> Iterator[_Step]:
+    """Yield the changes of a node after ``origin``."""
     for event in events:
         there, hardware = machine.there, machine.hardware
         machine.apply(event)
         if event["t"] <= origin:
             continue
-        if machine.there != there:
-            yield event["t"], "join" if machine.there else "leave", machine.hardware
+        if machine.there and not there:
+            yield _Step(event["t"], "join", machine.hardware)
+        elif there and not machine.there:
+            yield _Step(event["t"], "leave", hardware, _DEPARTURES.get(event["value"], Departure.CRASH))
+        elif there and event["kind"] == NodeEventKind.CRASH:
+            yield _Step(event["t"], "evict", hardware)
+        elif there and event["kind"] == NodeEventKind.DRAIN:
+            yield _Step(event["t"], "evict", hardware, _DEPARTURES.get(event["value"], Departure.DRAIN))
         elif there and machine.hardware != hardware:
-            yield event["t"], "change", machine.hardware
+            yield _Step(event["t"], "change", machine.hardware)
     for number, event in enumerate(events):
         if event["kind"] == NodeEventKind.NOT_READY:
             due = event["t"] + EVICTION_US
             better = next((later["t"] for later in events[number + 1 :] if later["kind"] in _READY_AGAIN), None)
             if due > origin and (better is None or better > due):
-                yield due, "evict", machine.hardware
+                yield _Step(due, "evict", machine.hardware)

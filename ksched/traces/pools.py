@@ -12,6 +12,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.objects import Node, Taint
+from ksched.objects.protection import CANDIDATE, TO_BE_DELETED
 from ksched.objects.wellknown import BETA_ZONE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, OS_LABEL, ZONE_LABEL
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
 from ksched.traces.kubernetes.reduction import canonical, selected_labels
@@ -26,7 +27,8 @@ SIZE_TOLERANCE = 0.015
 """The share by which the memory or disk of equal machines may differ, as Cluster Autoscaler allows for memory."""
 _PASSING_TAINTS = (
     *("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"),
-    *("ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler"),
+    *(TO_BE_DELETED, CANDIDATE, "cloud.google.com/impending-node-termination", "NodeWithImpairedVolumes"),
+    *(f"{kind}-taint.cluster-autoscaler.kubernetes.io/" for kind in ("ignore", "startup", "status")),
 )
 """The beginnings of taints that describe a node's state, and not its purpose."""
 _OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled")

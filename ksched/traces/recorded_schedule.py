@@ -25,6 +25,11 @@ class _Replicas(NamedTuple):
     wait_us: Array
 
 
+def is_as_recorded(trace: Trace) -> bool:
+    """Return whether a trace has no edit other than a window."""
+    return all(edit.startswith(_WINDOW_EDIT) for edit in trace.manifest.edits)
+
+
 def recorded_schedule(trace: Trace) -> pa.Table | None:
     """Build the result table ``recorded``; return None if the trace has no real start times or nodes.
 
@@ -34,11 +39,10 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
     pods = trace.pods
     manifest = trace.manifest
     start_column = min(("t_start", "t_sched"), key=lambda name: pods[name].null_count)
-    edited = not all(edit.startswith(_WINDOW_EDIT) for edit in manifest.edits)
     proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
     is_history = is_cluster(trace)
     has_starts = is_history or pods[start_column].null_count < len(pods)
-    if edited or proposed or manifest.generator or not has_starts:
+    if not is_as_recorded(trace) or proposed or manifest.generator or not has_starts:
         return None
     job = workload_rows(trace)
     start = column(pods, start_column)

@@ -81,6 +81,21 @@ class NodeEventKind(enum.IntEnum):
     ATTR_DEL = 8
     TAINT = 9
     UNTAINT = 10
+    CRASH = 11
+    DRAIN = 12
+
+
+class Departure(enum.StrEnum):
+    """What happens to the pods of a node that leaves. Except in a crash, the node stays until they are gone."""
+
+    CRASH = "crash"
+    """They are lost."""
+    DRAIN = "drain"
+    """They are evicted, within their disruption budgets."""
+    CONSOLIDATION = "consolidation"
+    """Likewise, but those that are protected from autoscalers run to their end."""
+    SCALE_DOWN = "scale-down"
+    """Likewise, but all jobs run to their end."""
 
 
 class ConstraintOp(enum.IntEnum):
@@ -203,7 +218,9 @@ NODES = TableSchema(
             DICTIONARY,
             "JSON object for a Kubernetes node: `hostname` (the label, if it is not the name), `gpuResource`, "
             "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
-            "`deviceKinds` (equal for equal devices) and `unmodelled` (a constraint that the import dropped).",
+            "`deviceKinds` (equal for equal devices), `unmodelled` (a constraint that the import dropped), "
+            "`startUpSeconds` (how long a pod waited for it) and `departure` (how it leaves at `t_remove`: `crash`, "
+            "which is the default, `drain`, `consolidation` or `scale-down`).",
         ),
     ),
     required=True,
@@ -211,7 +228,8 @@ NODES = TableSchema(
 
 NODE_EVENTS = TableSchema(
     "node_events",
-    "What happened to nodes after they joined.",
+    "What happened to nodes after they joined. CRASH kills a node's pods. DRAIN evicts them until the node is "
+    "uncordoned.",
     (
         _time("t", "When.", nullable=False),
         Column("node_id", I32, "Row of `nodes`.", nullable=False, minimum=0),
@@ -220,7 +238,7 @@ NODE_EVENTS = TableSchema(
         Column("memory_b", I64, "New memory (UPDATE).", "bytes", minimum=0),
         Column("gpu_count", I16, "New number of GPUs (UPDATE).", "devices", minimum=0),
         Column("key", DICTIONARY, "Label (ATTR_SET, ATTR_DEL), or a taint's `key:effect` (TAINT, UNTAINT)."),
-        Column("value", DICTIONARY, "Its new value (ATTR_SET, TAINT)."),
+        Column("value", DICTIONARY, "Its new value (ATTR_SET, TAINT), or a `departure` (REMOVE, DRAIN)."),
         Column("synthetic", pa.bool_(), "Synthesised by the importer, not in the source.", nullable=False),
     ),
     sorted_by="t",

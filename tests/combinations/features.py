@@ -273,6 +273,11 @@ def node_churn(s, rng):
     s.nodes.append(Node("joining", 2 + SPARE_CPU, "r1", joins=rng.randrange(100, 400, 20)))
 
 
+@feature(0.6, needs="node_churn")
+def graceful_departure(s, rng):
+    next(node for node in s.nodes if node.leaves).departure = rng.choice(["drain", "consolidation", "scale-down"])
+
+
 @feature(0.5)
 def bare_pods(s, rng):
     s.replay["expand"] = "pods"
@@ -705,6 +710,19 @@ def karpenter(s, rng):
     s.configure(autoscaling={"scaler": {"preference_policy": rng.choice(["Respect", "Ignore"])}})
     if grace := rng.choice([None, "10s", "2m"]):
         s.configure(autoscaling={"scaler": {"pools": {"all": {"termination_grace_period": grace}}}})
+
+
+@feature(0.05, group="autoscaler", full_model=True)
+def recorded_autoscaler(s, rng):
+    """A pool of its own grows in the trace. Faults name the other nodes, which stay."""
+    for number, joins in enumerate([rng.choice([None, 20]), 60]):
+        s.nodes.append(Node(f"elastic{number}", 4 + SPARE_CPU, "r1", joins=joins, labels={"pool": "elastic"}))
+    for node in s.nodes:
+        if node.name in ("joining", "leaving"):
+            node.labels["pool"] = node.name
+    scaler = rng.choice([None, "karpenter", {"kind": "cluster-autoscaler", "scale_down_unneeded_time": "30s"}])
+    overrides = {"elastic": {"min": 0, "max": rng.randint(1, 3), "start_up": "20s"}}
+    s.configure(autoscaling={"recorded": True, "scaler": scaler, "overrides": overrides})
 
 
 def _descheduler_policy(strategies, rng):

@@ -145,7 +145,7 @@ def completion(run: Observed):
     at_horizon = f"{run.end_us // US}s" == scenario.replay.get("horizon")
     thrashed = scenario.may_thrash and run.warnings and any(j["restarts"] >= RESTART_LIMIT for j in run.jobs.values())
     # As in Kueue, a job that waits for nodes in a topology is invisible to autoscalers.
-    starved = scenario.has("kueue_topology") and scenario.has("cluster_autoscaler", "karpenter")
+    starved = scenario.has("kueue_topology") and scenario.has("cluster_autoscaler", "karpenter", "recorded_autoscaler")
     if at_horizon or thrashed or starved or (stuck and scenario.strict_order):
         return
     for job in scenario.jobs:

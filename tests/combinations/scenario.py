@@ -34,6 +34,7 @@ class Node:
     taints: list[dict] = field(default_factory=list)
     memory_gib: int | None = None
     """By default, two for each core."""
+    departure: str | None = None
 
 
 @dataclass
@@ -219,6 +220,7 @@ def _node_row(node: Node) -> dict:
         "labels": list(node.labels.items()) or None,
         "taints": node.taints or None,
         "count": 1,
+        "details": node.departure and json.dumps({"departure": node.departure}),
     }
 
 

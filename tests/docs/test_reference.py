@@ -106,6 +106,8 @@ def test_every_recorded_table_is_described(results: Path) -> None:
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {
         "recorded",
         "never_ran",
+        "recorded_nodes",
+        "recorded_groups",
         "plugin_values",
         "node_replicas",
         "service_spread",

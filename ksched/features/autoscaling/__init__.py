@@ -1,3 +1,3 @@
 """Node groups, the cluster-autoscaler, Karpenter and the descheduler."""
 
-TABLES = ("node_costs",)
+TABLES = ("node_costs", "recorded_groups")

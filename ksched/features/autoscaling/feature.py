@@ -7,6 +7,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
@@ -17,6 +18,7 @@ from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
+from ksched.features.autoscaling.recorded import protecting_bare_pods, recorded_groups, without_nodes
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.protocols import has_method
@@ -26,14 +28,17 @@ from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
 from ksched.objects.resources import allocatable_amounts
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
-from ksched.runs.feature import Feature
+from ksched.runs.feature import Feature, Setup
 from ksched.runs.jobs import interruptions
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import Source, expected_pods
 from ksched.tables import ExpectedPod, SpecInfo
-from ksched.traces.nodes import DEFAULT_MAX_PODS
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.nodes import DEFAULT_MAX_PODS, node_names, node_of_row
 from ksched.traces.pod_metadata import gang_count, label_text
+from ksched.traces.pools import NodePools, lasting_taints
+from ksched.traces.scaled_pools import ScaledPool
 
 if TYPE_CHECKING:
     from ksched.features.autoscaling.descheduler.descheduler import Strategy
@@ -46,6 +51,17 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     description = "node groups, their autoscaler and the descheduler"
     changes_nodes = True
 
+    def __init__(self, setup: Setup) -> None:
+        super().__init__(setup)
+        self._pools: dict[str, ScaledPool] = {}
+        if self.options.recorded:
+            if setup.replay is None:
+                hint = "define 'groups' instead"
+                raise InputError("this cluster replays no history", where=self._where("recorded"), hint=hint)
+            self.require_timed_replay(setup.replay)
+            self.options, self._pools = recorded_groups(setup.trace(), self.options, self._where)
+        self._replaced = {name for pool in self._pools.values() for name in pool.nodes}
+
     @property
     def is_enabled(self) -> bool:
         return bool(self.options.groups) or self.options.descheduler is not None
@@ -53,12 +69,27 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
     @cached_property
     def _shapes(self) -> dict[str, Node]:
         groups = self.options.groups
-        known = {node.name: node for node in self.setup.nodes()} if any(group.like for group in groups.values()) else {}
+        known = self._machines() if any(group.like for group in groups.values()) else {}
         scaler, shapes = self.options.scaler, {}
         for name, group in groups.items():
             labels = scaler.node_labels(name) if isinstance(scaler, KarpenterOptions) else {}
             shapes[name] = shape_of(name, group, known, labels=labels, where=self._where("groups", name))
         return shapes
+
+    def _machines(self) -> dict[str, Node]:
+        """Return the nodes that groups can be ``like``. A recorded one is taken from the middle of its life."""
+        known = {node.name: node for node in self.setup.nodes()}
+        if self.setup.replay is None:
+            return known
+        trace = self.setup.trace()
+        rows = {pool.nodes[0]: pool.machine for pool in self._pools.values()}
+        wanted = {group.like for group in self.options.groups.values()} - rows.keys()
+        if wanted and is_cluster(trace):
+            pools = NodePools(trace.tables())
+            for number, row in enumerate(pools.rows):
+                rows |= {name: pools.new_node(np.array([number])) for name in node_names(row) if name in wanted}
+        max_pods = self.setup.replay["max_pods"]
+        return known | {name: node_of_row(trace, row, name, max_pods=max_pods) for name, row in rows.items()}
 
     @cached_property
     def _strategies(self) -> list[tuple[PluginClass, Strategy]]:
@@ -107,7 +138,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
                 )
 
     def possible_nodes(self, nodes: Sequence[Node]) -> Sequence[Node]:
-        examples = list(nodes) if self.options.has_trace_nodes else []
+        examples = [node for node in nodes if node.name not in self._replaced] if self.options.has_trace_nodes else []
         for group, shape in self._shapes.items():
             labels = shape.metadata.labels | {GROUP_LABEL: group, HOSTNAME_LABEL: f"{group}-0"}
             metadata = shape.metadata.replaced(name=f"{group}-0", generate_name=f"{group}-", labels=labels)
@@ -152,7 +183,13 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
 
     def transform(self, source: Source) -> Source:
         if source.replay is not None and not self.options.has_trace_nodes:
-            source = Source(tuple(obj for obj in source.objects if not isinstance(obj, Node)), source.replay)
+            source = without_nodes(source, {node.name for node in self.setup.nodes()})
+        elif self._replaced:
+            source = without_nodes(source, self._replaced)
+        if source.replay is not None and self.options.scaler is not None:
+            source = source._replace(replay=protecting_bare_pods(source.replay, self.setup.trace()))
+        if self.options.groups:
+            source = source._replace(autoscaler=None)
         return source._replace(objects=(*source.objects, *self.components.cloud.at_start()))
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
@@ -191,7 +228,14 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return (*self.scenario_warnings(), *too_large(self.components.cloud, expected_pods(self.setup.trace())))
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return {"node_costs": node_costs(self.components.cloud, end_ns)} if self.options.groups else {}
+        tables = {}
+        if self.options.groups:
+            tables["node_costs"] = node_costs(self.components.cloud, end_ns)
+        if self._pools:
+            groups = self.options.groups
+            rows = [{"group": name, **groups[name].model_dump(include={"min", "max", "start"})} for name in self._pools]
+            tables["recorded_groups"] = pa.Table.from_pylist(rows)
+        return tables
 
 
 FEATURE = AutoscalingFeature
@@ -211,6 +255,7 @@ def shape_of(
         shape = parse(blank)
     elif group.like in known:
         shape = known[group.like]
+        shape = shape.replaced(spec=shape.spec.replaced(taints=tuple(lasting_taints(shape)), unschedulable=None))
     else:
         hint = did_you_mean(group.like, known) or f"there are {', '.join(sorted(known)[:10]) or 'no nodes'}"
         raise InputError(

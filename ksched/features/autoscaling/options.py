@@ -5,7 +5,15 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import BeforeValidator, Field, NonNegativeFloat, NonNegativeInt, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    NonNegativeFloat,
+    NonNegativeInt,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+    model_validator,
+)
 
 from ksched.common import limits
 from ksched.common.options import Options
@@ -74,6 +82,21 @@ class NodeGroup(Options):
         return self
 
 
+class GroupOverrides(Options):
+    """Settings of a recorded group that its history cannot show."""
+
+    min: NonNegativeInt | None = Field(None, le=limits.NODES.maximum, description="default: its least recorded size")
+    max: NonNegativeInt | None = Field(None, description="default: its largest recorded size")
+    price: NonNegativeFloat | None = Field(None, description="price per node-hour; default: 0")
+    start_up: Delay | None = Field(None, description="default: estimated from the waits of pods for its new nodes")
+
+    @model_validator(mode="after")
+    def _consistent(self) -> GroupOverrides:
+        if self.min is not None and self.max is not None and self.min > self.max:
+            raise ValueError(f"expected min {self.min} <= max {self.max}")
+        return self
+
+
 def _by_name(value: Any) -> Any:
     return {"kind": value} if isinstance(value, str) else value
 
@@ -98,11 +121,24 @@ class AutoscalingOptions(Options):
     trace_nodes: bool | None = Field(
         None, description="include the trace's nodes; default: only if there are no groups"
     )
+    recorded: bool = Field(
+        False,
+        description="replace the autoscaled pools of a cluster's history with groups, scaled by the autoscaler that it "
+        "shows unless `scaler` is set; its other nodes stay",
+    )
+    overrides: dict[str, GroupOverrides] = Field(default_factory=dict, description="settings of those groups, by name")
+
+    @model_serializer(mode="wrap")
+    def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Omit later additions that are unset, so that they leave stored configurations unchanged."""
+        return {key: value for key, value in dump(self).items() if value or key not in ("recorded", "overrides")}
 
     @property
     def has_trace_nodes(self) -> bool:
         """Whether the cluster includes the trace's nodes."""
-        return not self.groups if self.trace_nodes is None else self.trace_nodes
+        if self.trace_nodes is not None:
+            return self.trace_nodes
+        return self.recorded or not self.groups
 
     def located(self, folder: Path) -> AutoscalingOptions:
         """Return these options with the descheduler's policy file, relative to ``folder``, read in."""
@@ -112,8 +148,10 @@ class AutoscalingOptions(Options):
 
     @model_validator(mode="after")
     def _consistent(self) -> AutoscalingOptions:
-        if self.scaler is not None:
+        if self.overrides and not self.recorded:
+            raise ValueError("'overrides' changes recorded groups: set 'recorded: true'")
+        if self.scaler is not None and not self.recorded:
             if not self.groups:
-                raise ValueError("there is nothing to scale: name node groups under 'groups'")
+                raise ValueError("there is nothing to scale: name node groups under 'groups', or set 'recorded: true'")
             self.scaler.check_groups(self.groups)
         return self

@@ -7,3 +7,10 @@ recorded:
       price_per_hour: [number, "Node price.", currency of the experiment per hour]
       t_from_us: [time, "When it was requested."]
       t_to_us: [time, "When it was released, or the run ended."]
+  recorded_groups:
+    row: "One row per node group derived from a cluster's history. Requires `autoscaling` with `recorded`."
+    columns:
+      group: [text, "Name."]
+      min: [integer, "Its minimum size.", nodes]
+      max: [integer, "Its maximum size.", nodes]
+      start: [integer, "Its initial size.", nodes]

@@ -171,6 +171,14 @@ optional:
       queue: [text, "Queue it was submitted to; null: unknown."]
       t_deadline_us: [time, "When it should be done; null: it has no deadline."]
 
+  recorded_nodes:
+    row: "One row per lifetime of a node in the history of a cluster whose nodes come and go. Empty if the trace was
+      edited or resampled."
+    columns:
+      node: [text, "Name."]
+      t_from_us: [time, "When it joined, or the replay began."]
+      t_to_us: [time, "When it left, or the history ended."]
+
   never_ran:
     row: "One row per job that the trace deleted before it had started, if there are any. Timed replays submit and
       delete it likewise, but it does not count as work."

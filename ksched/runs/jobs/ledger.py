@@ -134,6 +134,8 @@ class JobLedger:
         self.explain_eviction: Callable[[str], Interruption] = lambda uid: interruptions.EVICTION
         """Names the component behind a use of the eviction API, which the pod's status does not."""
         self.on_bound: list[Callable[[Attempt], object]] = []
+        self.on_vacated: list[Callable[[str], object]] = []
+        """Called with the node of a pod that has ended, unless its replica is only counted."""
         self.on_interrupted: list[Callable[[Replica, Attempt, Interruption], object]] = []
         self.on_closed: list[Callable[[Arrival], object]] = []
         """Called with the arrival of each replica that reaches a final state."""
@@ -433,6 +435,8 @@ class JobLedger:
             self._record_loss(attempt, attempt.interruption)
         del self.attempts[attempt.uid]
         self._by_node[attempt.node].pop(attempt.uid, None)
+        for notify in self.on_vacated:
+            notify(attempt.node)
         if replica is None or replica.attempt is not attempt:
             return
         replica.attempt = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -12,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.traces.edit.tables import ENDLESS, Tables, keep_nodes
+from ksched.traces.kubernetes.reduction import canonical
 from ksched.traces.load import concurrency
 from ksched.traces.pools import NodePools, Row, numbered
 from ksched.traces.schema import NodeEventKind
@@ -80,6 +82,7 @@ def scaled(tables: Tables, counts: NodeCounts, wanted: int, factor: float) -> Ta
     pools, nodes = NodePools(tables), tables["nodes"]
     new = column(nodes, "count").astype(np.int64)
     times = {name: nodes[name].to_pylist() for name in ("t_add", "t_remove")}
+    details = nodes["details"].to_pylist()
     added: list[Row] = []
     chosen = np.flatnonzero(counts.count)
     for rows, share in _divided(chosen, counts.usual, wanted, [pools.pool]):
@@ -93,16 +96,30 @@ def scaled(tables: Tables, counts: NodeCounts, wanted: int, factor: float) -> Ta
         usual = int(counts.usual[rows].sum())
         own = factor if not usual or _times(factor, usual) == share else share / usual
         stays = Counter(_following(pools, pools.by_preference(rows), counts, own))
+        leaving = {int(counts.end[row]): details[row] for row in rows}
         new[rows] = 0
         for (row, copy, begin, end), count in sorted(stays.items(), key=lambda item: (item[0].row, item[0].begin)):
             life = {"t_add": begin or None, "t_remove": None if end == ENDLESS else end}
+            leaves_early = end < counts.end[row]
             if copy or new[row]:
                 added.append(pools.new_node(np.array([row])) | life | {"count": count})
+                if leaves_early:
+                    added[-1]["details"] = _leaving_as(added[-1]["details"], leaving.get(end))
             else:
+                if leaves_early:
+                    details[row] = _leaving_as(details[row], leaving.get(end))
                 new[row], times["t_add"][row], times["t_remove"][row] = count, life["t_add"], life["t_remove"]
-    for name, values in {**times, "count": new}.items():
+    for name, values in {**times, "count": new, "details": details}.items():
         nodes = with_column(nodes, name, values)
     return _with_nodes(tables, nodes.filter(pa.array(new > 0)), added)
+
+
+def _leaving_as(details: str | None, other: str | None) -> str | None:
+    """Give a node's ``details`` the departure of the ``other`` node, in whose place it leaves."""
+    departure = json.loads(other or "{}").get("departure")
+    if details is None or departure is None:
+        return details
+    return canonical(json.loads(details) | {"departure": departure})
 
 
 def _times(factor: float, count: int) -> int:

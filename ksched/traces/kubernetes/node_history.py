@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import math
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from typing import Any
 
 from ksched.objects import Node
 from ksched.objects.manifests import parse
-from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.departures import NodeLife
 from ksched.traces.kubernetes.node_rows import node_differences, usable_node
-from ksched.traces.kubernetes.reduction import Json
+from ksched.traces.kubernetes.reduction import Json, at
 from ksched.traces.kubernetes.states import node_essence, node_state
 from ksched.traces.schema import NodeEventKind
 
@@ -36,6 +40,7 @@ class NodeHistory:
     def __init__(self, begin: float) -> None:
         self.has_older = False
         self._begin = begin
+        self._latest = begin
         self._nodes: dict[str, _Node] = {}
 
     def __contains__(self, name: str) -> bool:
@@ -58,6 +63,9 @@ class NodeHistory:
         elif joined is not None and not node.is_there:
             time = max(joined, node.steps[-1])
             node.steps.append(time)
+        elif not node.is_there and manifest["metadata"].get("deletionTimestamp"):
+            node.steps[-1] = max(time, node.steps[-1])  # a finalizer holds the node while Karpenter drains it
+        self._latest = max(self._latest, time)
         has_size = "allocatable" in state["status"] or "capacity" in state["status"]
         if has_size and (not node.states or node_essence(state) != node_essence(node.states[-1][1])):
             parse(state, lenient=True)
@@ -68,24 +76,61 @@ class NodeHistory:
         node = self._nodes.get(name)
         if node is not None and node.is_there:
             node.steps.append(max(time, node.steps[-1], self._begin))
-
-    def _node_events(self, name: str, node: _Node, states: list[Node]) -> Iterator[Json]:
-        for number, time in enumerate(node.steps[1 : None if node.is_there else -1]):
-            yield {"node": name, "time": time, "kind": NodeEventKind.ADD if number % 2 else NodeEventKind.REMOVE}
-        for (time, _), old, new in zip(node.states[1:], states, states[1:], strict=False):
-            yield from ({"node": name, "time": time, **change} for change in node_differences(old, new))
+            self._latest = max(self._latest, time)
 
     def rows(self, record: ClusterRecord) -> tuple[list[tuple[Node, Json]], list[Json]]:
-        """Return the arguments ``nodes`` and ``node_events`` of :meth:`ClusterRecord.trace`."""
+        """Return the arguments ``nodes`` and ``node_events`` of :meth:`ClusterRecord.trace`, and note node details."""
         nodes = []
         events: list[Json] = []
+        pods = _pods_by_node(record.pods)
+        observed_until = max([self._latest, *(pod.end or pod.start or pod.submit for pod in record.pods)])
         for name, node in self._nodes.items():
-            if states := _parsed_states(node):
-                life = {"join": node.steps[0]} if node.steps[0] >= self._begin else {}
-                nodes.append((states[0], life if node.is_there else life | {"leave": node.steps[-1]}))
-                events += self._node_events(name, node, states)
+            states = _parsed_states(node)
+            if not states:
+                continue
+            lives = list(_lives(node, pods[name], observed_until))
+            times = {}
+            if node.steps[0] >= self._begin:
+                times["join"] = node.steps[0]
+            if not node.is_there:
+                times["leave"] = node.steps[-1]
+                record.node_details[name]["departure"] = lives[-1].departure().value
+            if (start_up_s := lives[0].start_up_s()) is not None:
+                record.node_details[name]["startUpSeconds"] = round(start_up_s)
+            nodes.append((states[0], times))
+            events += [{"node": name, **event} for event in _node_events(node, states, lives)]
         events.sort(key=lambda event: event["time"])
         return nodes, events
+
+
+def _pods_by_node(pods: Sequence[RecordedPod]) -> defaultdict[str, list[RecordedPod]]:
+    """Group the pods that a drain would evict."""
+    by_node = defaultdict(list)
+    for pod in pods:
+        if pod.node and at(json.loads(pod.metadata), "owner.kind") not in ("DaemonSet", "Node"):
+            by_node[pod.node].append(pod)
+    return by_node
+
+
+def _lives(node: _Node, pods: Sequence[RecordedPod], observed_until: float) -> Iterator[NodeLife]:
+    """Yield a life for each time that a node of this name joined."""
+    previous_end = -math.inf
+    for begin, end in zip_longest(node.steps[::2], node.steps[1::2], fillvalue=math.inf):
+        specs = [(time, state["spec"]) for time, state in node.states if begin <= time <= end]
+        own = [pod for pod in pods if pod.start is not None and previous_end <= pod.start < end]
+        yield NodeLife(begin, end, specs, own, observed_until)
+        previous_end = end
+
+
+def _node_events(node: _Node, states: Sequence[Node], lives: Sequence[NodeLife]) -> Iterator[Json]:
+    """Yield a node's events. At one instant, a drain comes after its cordon."""
+    for life, left, returned in zip(lives, node.steps[1::2], node.steps[2::2], strict=False):
+        yield {"time": left, "kind": NodeEventKind.REMOVE, "value": life.departure().value}
+        yield {"time": returned, "kind": NodeEventKind.ADD}
+    for (time, _), old, new in zip(node.states[1:], states, states[1:], strict=False):
+        yield from ({"time": time, **change} for change in node_differences(old, new))
+    for life in lives:
+        yield from life.events()
 
 
 def _parsed_states(node: _Node) -> list[Node]:

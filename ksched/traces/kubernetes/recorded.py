@@ -55,6 +55,15 @@ def unmodelled_constraints(trace: Trace) -> dict[str, str]:
     return constraints
 
 
+@per_trace
+def bare_workloads(trace: Trace) -> frozenset[int]:
+    """Return the IDs of the workloads that were pods without a controller. A replay gives such a job a Job."""
+    if not is_cluster(trace):
+        return frozenset()
+    rows = trace.workloads.select(["workload_id", "source_meta"]).drop_null().to_pylist()
+    return frozenset(row["workload_id"] for row in rows if json.loads(row["source_meta"]).get(KUBERNETES_KIND) == "Pod")
+
+
 def workload_titles(trace: Trace) -> list[str]:
     """Name each workload for a message: ``Deployment shop/web``."""
     rows = trace.workloads.select(["workload_id", "name", "source_meta"]).to_pylist()

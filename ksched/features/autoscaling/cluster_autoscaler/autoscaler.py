@@ -8,19 +8,16 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.clock import Clock
 from ksched.common.times import parse_go_duration
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
+from ksched.features.autoscaling.cluster_autoscaler.options import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
 from ksched.features.autoscaling.cluster_autoscaler.scale_down import ScaleDown
 from ksched.features.autoscaling.cluster_autoscaler.scale_up import Estimator, Market, best, unschedulable_pods
 from ksched.features.autoscaling.rounds import Rounds
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.sim.kernel import HOUR, SECOND
+from ksched.sim.kernel import HOUR
 from ksched.sim.streams import Streams
 from ksched.tables import PodView
 
 SCALE_UP_DELAY = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
-_NEW = 2 * SECOND
-"""Scale-up waits for more pods while all pending pods are younger than this."""
-_NEW_WITH_GPU = 30 * SECOND
 _BACKOFF_RESET = 3 * HOUR
 """Time after a group's last failure at which its backoff is reset."""
 _UNLIMITED = 1000
@@ -103,7 +100,7 @@ class ClusterAutoscaler:
 
     def _is_new(self, pod: PodView) -> bool:
         age = self._kernel.now - self._clock.parse(pod.pod.metadata.creation_timestamp or "")
-        return age < (_NEW if pod.gpu is None else _NEW_WITH_GPU)
+        return age < (POD_BUFFER if pod.gpu is None else GPU_POD_BUFFER)
 
     def _scale_up(self, pods: list[PodView]) -> bool:
         """Order nodes of the group that the expander chooses; False where none would help."""

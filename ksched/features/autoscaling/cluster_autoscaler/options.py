@@ -12,6 +12,10 @@ from ksched.common.options import Options
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import MINUTE, SECOND
 
+POD_BUFFER = 2 * SECOND
+"""Scale-up waits for more pods while all pending pods are younger than this."""
+GPU_POD_BUFFER = 30 * SECOND
+
 Expander = Literal["random", "most-pods", "least-waste", "least-nodes", "price", "priority"]
 
 

@@ -23,7 +23,14 @@ from ksched.framework.listers import Listers
 from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import GPU_RESOURCES
-from ksched.objects.protection import SAFE_TO_EVICT, SCALE_DOWN_DISABLED, blocking_volumes, is_replicated
+from ksched.objects.protection import (
+    CANDIDATE,
+    SAFE_TO_EVICT,
+    SCALE_DOWN_DISABLED,
+    TO_BE_DELETED,
+    blocking_volumes,
+    is_replicated,
+)
 from ksched.tables import PodView
 
 _SYSTEM = "kube-system"
@@ -70,12 +77,6 @@ def verdict(
     if any((budget.status.disruptions_allowed or 0) <= disrupted.get(budget.key, 0) for budget in budgets):
         return Drainability.BLOCKS
     return Drainability.MOVES
-
-
-TO_BE_DELETED = "ToBeDeletedByClusterAutoscaler"
-"""Key of the taint on a node that is being removed."""
-CANDIDATE = "DeletionCandidateOfClusterAutoscaler"
-"""Key of the PreferNoSchedule taint on an unneeded node."""
 
 
 class Unneeded(NamedTuple):

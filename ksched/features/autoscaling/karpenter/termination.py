@@ -20,11 +20,11 @@ from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.protection import DO_NOT_DISRUPT
+from ksched.objects.protection import DO_NOT_DISRUPT, KARPENTER_TAINT
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.tables import PodView
 
-DISRUPTED = Taint(key="karpenter.sh/disrupted", effect=NO_SCHEDULE)
+DISRUPTED = Taint(key=KARPENTER_TAINT, effect=NO_SCHEDULE)
 """The taint on a node that is being disrupted."""
 
 

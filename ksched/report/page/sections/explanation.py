@@ -7,6 +7,7 @@ from statistics import fmean
 
 import pandas as pd
 
+from ksched import features
 from ksched.report.analysis.bounds import MEANINGS, lower_bounds
 from ksched.report.analysis.causes import SPLIT
 from ksched.report.analysis.comparison import Comparison
@@ -183,4 +184,8 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
 def explanation(comparison: Comparison) -> list[str]:
     """Return the sentences that follow the finding: its cause, and how the replay matches the record."""
     causes = [cause(comparison, comparison.workloads[0])] if len(comparison.workloads) == 1 else []
-    return [*filter(None, causes), *record_sentences(comparison)]
+    sentences = [*filter(None, causes), *record_sentences(comparison)]
+    for module in features.modules("report"):
+        if hasattr(module, "explanation"):
+            sentences += module.explanation(comparison)
+    return sentences
