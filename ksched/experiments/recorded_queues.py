@@ -39,7 +39,9 @@ def _with_queues(profile: Json, source: SchedulerSource, manifests: Sequence[Jso
     if "manifests" not in getattr(getattr(plugin.cls, "Args", None), "model_fields", ()):
         return profile
     entries = profile.get("pluginConfig") or []
-    own = next((entry for entry in entries if entry["name"] in (plugin.name, plugin.reference)), {"name": plugin.name})
+    own: Json = next(
+        (entry for entry in entries if entry["name"] in (plugin.name, plugin.reference)), {"name": plugin.name}
+    )
     given = {camel(key): value for key, value in (own.get("args") or {}).items()}
     others = [entry for entry in entries if entry is not own]
     completed = {**own, "args": _recorded_args(given, manifests) | given}

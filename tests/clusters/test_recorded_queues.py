@@ -144,6 +144,7 @@ def test_a_wrong_quota_is_refused_with_the_choices():
 def test_a_snapshot_supplies_the_queues(monkeypatch):
     record = ClusterRecord()
     read_dump(DumpFiles([snapshot([FLAVOR, LOCAL, queue()], Path("cluster.json"), monkeypatch)]), record)
-    objects = record.objects.kueue.replayable(["ml/default"], record.warn)
+    objects = record.objects.kueue.replayable({"ml/default": True}, record.warn)
     assert objects == recorded_queues(history(FLAVOR, LOCAL, queue()))
+    assert [flavor["metadata"]["name"] for flavor in record.objects.every("ResourceFlavor")] == ["any"]
     assert not record.warnings

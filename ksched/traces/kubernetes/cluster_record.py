@@ -420,7 +420,7 @@ class _Builder:
         if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
         if end is not None:
-            objects += self._objects.kueue.replayable(_admitting_queues(jobs), self._record.warn)
+            objects += self._objects.kueue.replayable(_used_queues(jobs), self._record.warn)
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
@@ -516,12 +516,14 @@ class _Builder:
         return nodes
 
 
-def _admitting_queues(jobs: pd.DataFrame) -> set[str]:
-    """Name the LocalQueues of Kueue whose jobs have run, as ``namespace/name``."""
-    if not {"labels", "queue", "start"} <= set(jobs):
-        return set()
-    admitted = jobs[jobs["start"].notna() & jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
-    return set(admitted["tenant"] + "/" + admitted["queue"])
+def _used_queues(jobs: pd.DataFrame) -> dict[str, bool]:
+    """Map each LocalQueue that a job names, as ``namespace/name``, to whether any of its jobs has run."""
+    if "labels" not in jobs or "queue" not in jobs:
+        return {}
+    queued = jobs[jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
+    names = queued["tenant"] + "/" + queued["queue"]
+    started = set(names[queued["start"].notna()]) if "start" in jobs else set()
+    return {name: name in started for name in names}
 
 
 def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:

@@ -81,7 +81,7 @@ class Inventory:
 
     def every(self, *kinds: str) -> list[Json]:
         """List the objects of these kinds."""
-        return [obj for kind in kinds for obj in self._objects[kind].values()]
+        return [obj for kind in kinds for obj in (*self._objects[kind].values(), *self.kueue.every(kind))]
 
     def priority_classes(self) -> list[PriorityClass]:
         """Parse the PriorityClasses."""

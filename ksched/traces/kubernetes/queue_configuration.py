@@ -6,10 +6,11 @@ The plugin refuses what it does not model. Nobody can edit a history, so here su
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from typing import Any, Protocol
 
+from ksched.common import nouns
 from ksched.objects.unmodelled import KUEUE_GROUP
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
 
@@ -62,19 +63,25 @@ class QueueConfiguration:
                 spec.pop("stopPolicy", None)
         self._objects[kind][name] = new
 
-    def replayable(self, admitting: Collection[str], warn: _Warn) -> list[Json]:
+    def every(self, kind: str) -> list[Json]:
+        """List the objects of a kind, as they were recorded."""
+        return list(self._objects.get(kind, {}).values())
+
+    def replayable(self, used: Mapping[str, bool], warn: _Warn) -> list[Json]:
         """List the objects for a trace; none if they would limit no job.
 
         Args:
-            admitting: The LocalQueues whose jobs have run, as ``namespace/name``.
+            used: For each LocalQueue that a job names, as ``namespace/name``, whether any of its jobs has run.
             warn: Receives what is missing, has changed or is not modelled.
         """
         objects = _Objects(deepcopy(self._objects), warn)
-        unknown = [name for name in admitting if not objects.has_quota(name)]
         text = "LocalQueues or their ClusterQueues are missing, so their jobs wait for no quota"
-        objects.warn("missing-kind", text, unknown, _HINT)
-        if len(unknown) == len(admitting):
+        if not any(map(objects.has_quota, used)):
+            objects.warn("missing-kind", text, used, _HINT)
             return []
+        # A queue that never admitted a job may not have existed in the cluster either.
+        unknown = [name for name, has_run in used.items() if has_run and not objects.has_quota(name)]
+        objects.warn("missing-kind", text, unknown, _HINT)
         text = "Kueue's configuration changed during the history, but its last state applies throughout"
         objects.warn("changed-quota", text, self._changed)
         objects.drop_unmodelled()
@@ -107,8 +114,7 @@ class _Objects:
 
     def warn(self, kind: str, text: str, concerned: Iterable[str], hint: str = "") -> None:
         if names := sorted(concerned):
-            more = f" and {len(names) - _NAMED:,} more" if names[_NAMED:] else ""
-            self._warn(kind, f"{text} ({', '.join(names[:_NAMED])}{more})", count=len(names), names=names, hint=hint)
+            self._warn(kind, f"{text} ({nouns.first_of(names, _NAMED)})", count=len(names), names=names, hint=hint)
 
     def has_quota(self, local_queue: str) -> bool:
         return at(self._objects["LocalQueue"].get(local_queue), "spec.clusterQueue") in self._queues
