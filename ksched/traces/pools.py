@@ -15,7 +15,7 @@ from ksched.objects import Node, Taint
 from ksched.objects.protection import CANDIDATE, TO_BE_DELETED
 from ksched.objects.wellknown import BETA_ZONE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, OS_LABEL, ZONE_LABEL
 from ksched.traces.kubernetes.daemon_sets import DAEMON_LABEL
-from ksched.traces.kubernetes.reduction import canonical, selected_labels
+from ksched.traces.kubernetes.reduction import at, canonical, selected_labels
 from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, POOL_LABELS, has_mark
 from ksched.traces.schema import NodeEventKind
 from ksched.traces.times import last_time
@@ -136,6 +136,9 @@ def _settled_rows(tables: Mapping[str, pa.Table]) -> list[Row]:
 def _selected_by_pods(tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str | None]]:
     for text in tables["templates"]["spec"].to_pylist() if "templates" in tables else ():
         yield from selected_labels(json.loads(text))
+    for obj in tables["objects"].to_pylist() if "objects" in tables else ():
+        if obj["kind"] == "ResourceFlavor":  # Kueue adds its labels to the selectors of the pods that it admits
+            yield from (at(json.loads(obj["manifest"]), "spec.nodeLabels") or {}).items()
 
 
 def _selected_by_volumes(tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str | None]]:

@@ -184,6 +184,39 @@ def test_a_departure_treats_the_pods_of_the_replay_alike(history, long, events, 
     assert left_at(tables) == [left]
 
 
+@pytest.mark.parametrize("case", ["drained without reasons", "a job moved, under a finalizer", "failed and returned"])
+def test_a_replay_with_the_recorded_placement_has_the_recorded_restart(history, case):
+    again = JOB | {"metadata": JOB["metadata"] | {"name": "j-2", "uid": "j-2", "creationTimestamp": stamp(410)}}
+    replacement = [event(20, "create", node("b", 20)), *started(410, again, "b"), finished(2000, again, "b")]
+    jobs = ksched.start_trace(history(*started(0, JOB), *EVIDENCE[case][1], *replacement)).finish()["jobs"]
+    assert jobs[["state", "restarts"]].to_numpy().tolist() == [["completed", 1]]
+
+
+def test_a_flavor_splits_a_pool(history):
+    quota = {"name": "q", "resources": [{"name": "cpu", "nominalQuota": 8}]}
+    specs = {
+        "ResourceFlavor": {"nodeLabels": {"capacity": "spot"}},
+        "ClusterQueue": {
+            "namespaceSelector": {},
+            "resourceGroups": [{"coveredResources": ["cpu"], "flavors": [quota]}],
+        },
+        "LocalQueue": {"clusterQueue": "q"},
+    }
+    queued = job("j", 0)
+    queued["metadata"]["labels"]["kueue.x-k8s.io/queue-name"] = "q"
+    events = [*started(0, queued), finished(100, queued)]
+    for kind, spec in specs.items():
+        metadata = {"name": "q", "namespace": "ml"} if kind == "LocalQueue" else {"name": "q"}
+        manifest = {"apiVersion": "kueue.x-k8s.io/v1beta1", "kind": kind, "metadata": metadata, "spec": spec}
+        events.append(event(0, "create", manifest))
+        events[-1]["objectRef"]["apiGroup"] = "kueue.x-k8s.io"
+    for name, capacity in ("b", "spot"), ("c", "reserved"):
+        machine = node(name, 10)
+        machine["metadata"]["labels"] |= {"pool": "work", "capacity": capacity}
+        events.append(event(10, "create", machine))
+    assert [pool.nodes for pool in scaled_pools(history(*events))] == [["b"], ["c"]]
+
+
 def test_a_budget_holds_a_drained_node_until_a_replacement_runs(history):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "w", "namespace": "ml"}}
     budget["spec"] = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}
