@@ -33,7 +33,7 @@ from ksched.report.page.headlines import (
 )
 from ksched.report.page.numbers import has_typical
 from ksched.report.page.overview import workload_title
-from ksched.report.page.record_check import mismatch_sentence
+from ksched.report.page.record_check import mismatch_sentence, record_sentences
 from ksched.report.page.sections.explanation import bounds_of, explanation, gap_closed
 from ksched.report.page.tables import metric_cell
 from ksched.report.page.terminal import STYLES
@@ -99,6 +99,8 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         sentences.append("More with --verbose.")
     while len(sentences) > 2 and not fits(*shown):
         del sentences[-2]
+    if not fits(*shown) and (record := record_sentences(comparison)):
+        causes = [Text(record[0])]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):
         while shown[part] < most:
             more = [number + (at == part) for at, number in enumerate(shown)]
