@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields
 from enum import Enum
 from functools import lru_cache
+from operator import attrgetter
 from typing import NamedTuple, overload
 
 from ksched.framework.decide.verdicts import Rejection, Verdicts
@@ -182,8 +183,10 @@ class Decision:
 
     def of(self, pod: PodView, attempt: int) -> Decision:
         """Copy the decision for an equivalent pod."""
-        same = replace(self, pod=pod, attempt=attempt)
-        same.rejections, same.plugins = self.rejections, self.plugins
+        # Several times faster than dataclasses.replace.
+        same = Decision(pod, self.outcome, self.time_ns, attempt, *_LATER_FIELDS(self))
+        same.rejections = self.rejections
+        same.plugins = self.plugins
         return same
 
     def message(self) -> str:
@@ -197,6 +200,9 @@ class Decision:
         else:
             message = _fit_error(self.nodes, self.rejections)
         return f"{message} {self.post_filter}" if self.post_filter else message
+
+
+_LATER_FIELDS = attrgetter(*[one.name for one in fields(Decision) if one.init][4:])
 
 
 @lru_cache(maxsize=1024)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -257,8 +258,11 @@ class Framework(BindingCycle):
             self._choose(decision, scored, evaluation.cycle, 0, tied)
         return decision
 
-    def rejection(self, pod: PodView, cycle: Cycle) -> Decision | None:
-        """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored."""
+    def rejection(self, pod: PodView, cycle: Cycle, *, without: frozenset[str] = frozenset()) -> Decision | None:
+        """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored.
+
+        The filters named in ``without`` are not called, and pass every node.
+        """
         if not self.table.n:
             return None
         decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
@@ -267,6 +271,8 @@ class Framework(BindingCycle):
         if outcome.status is not None:
             cycle.failure = Failure(evaluation, None, None)
             return self._rejected_everywhere(decision, outcome.status)
+        if without:
+            evaluation.outcome = replace(outcome, skipped=outcome.skipped | without)
         filtered = self._filter(evaluation, None)
         if filtered.count or outcome.node_names is not None or self.verdicts.error(filtered.nodes_by_verdict):
             return None

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.invoke import always_skips, call_plugin
+from ksched.framework.decide.plain import always_filters
 from ksched.framework.protocols import has_method
 from ksched.tables import Memo, PodView
 
@@ -48,22 +49,34 @@ def signs_retries(plugin: object) -> bool:
     return "retry_signature" in vars(type(plugin)) and has_method(plugin, "retry_signature")
 
 
+def _is_undeclared(plugin: object) -> bool:
+    """Return whether a Filter plugin promises nothing of its results, but is called only when a node reaches it."""
+    is_declared = signs_retries(plugin) or getattr(plugin, "node_local", False)
+    return not (is_declared or hasattr(plugin, "pre_filter") or always_filters(plugin))
+
+
 def blocks_bulk_retries(plugin: object, point: str) -> bool:
     """Return whether a plugin must be called at one of the ``RETRY_POINTS`` for each attempt that it does not skip."""
     if point == "place" or (point == "queueSort" and getattr(plugin, "order_changes", False)):
         return True
+    if point == "filter" and _is_undeclared(plugin):
+        return False
     return not (signs_retries(plugin) or (point in ("preFilter", "filter") and getattr(plugin, "node_local", False)))
 
 
 class RetrySigner:
     """Computes retry signatures: pods with equal ones fail in the same way in one cluster state.
 
-    Scores play no part in a failure, so any Score plugin is compatible.
+    Scores play no part in a failure, so any Score plugin is compatible. Nor do the ``undeclared`` filters, whose
+    results may depend on anything, while no node gets as far as the first of them.
     """
 
     def __init__(self, framework: Framework) -> None:
         self._framework = framework
         self._signing: Memo[Hashable, tuple[Any, ...] | None] = Memo()
+        undeclared = [(order, plugin.name) for order, plugin in framework.deciding.filters if _is_undeclared(plugin)]
+        self.undeclared = frozenset(name for _, name in undeclared)
+        self._first_undeclared = min((order for order, _ in undeclared), default=None)
         judging = [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
         self._signs_groups = all(map(signs_retries, judging)) and not framework.profile.points["placementGenerate"]
 
@@ -71,7 +84,7 @@ class RetrySigner:
         """Return the retry signature of a pod that has just failed, or None if it has none."""
         evaluation = self._framework.evaluation(pod, cycle) if as_group else cycle.failure.evaluation
         key = evaluation.cache_key() if self._signs_groups or not as_group else None
-        if key is None:
+        if key is None or (not as_group and self._reaches_undeclared(cycle)):
             return None
         if key not in self._signing:
             self._signing[key] = self._signing_plugins(pod)
@@ -80,6 +93,12 @@ class RetrySigner:
             return None
         fragments = [call_plugin(plugin, "retry_signature", cycle, pod) for plugin in plugins]
         return None if None in fragments else (key, *fragments)
+
+    def _reaches_undeclared(self, cycle: Cycle) -> bool:
+        filtered = cycle.failure.filtered
+        if self._first_undeclared is None or filtered is None:
+            return False
+        return bool(self._framework.verdicts.orders()[filtered.first].max() >= self._first_undeclared)
 
     def _signing_plugins(self, pod: PodView) -> tuple[Any, ...] | None:
         framework = self._framework

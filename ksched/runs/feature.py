@@ -147,6 +147,10 @@ class Feature(Generic[OptionsT]):
         """Return why a run cannot take the direct path, where pods bypass the api-server and kubelets; else None."""
         return f"{self.key} is set"
 
+    def observes_writes(self) -> str | None:
+        """Return why results could depend on how many writes an otherwise ideal control plane gets; else None."""
+        return None
+
     def attach(self, cluster: Cluster) -> None:
         """Connect to a cluster that has no objects yet; raise InputError if it cannot honour the options."""
 

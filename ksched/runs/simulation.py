@@ -35,6 +35,7 @@ from ksched.runs.recording.recorder import Recorder, submitter_table
 from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
+from ksched.runs.unobserved import message_observers, omit_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables import UnknownName, noting_unknown_names
@@ -69,25 +70,30 @@ def simulate(
 
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
-    with _fresh_setup(spec) as setup:
-        reason = "the kernel's events are logged" if log is not None else next(full_model_reasons(setup), None)
-        if reason is not None:
-            return _on_full_model(spec, progress, profile_plugins, log, setup, reason)
-        try:
-            with rare_collections(), watching_for_handovers():
-                output = _complete(Simulation(spec, progress, setup=setup, direct=True), profile_plugins)
+    """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
+    not_direct = observer = "the kernel's events are logged" if log is not None else None
+    while True:
+        with _fresh_setup(spec) as setup:
+            not_direct = not_direct or next(full_model_reasons(setup), None)
+            observer = observer or next(message_observers(setup), None)
+            try:
+                with rare_collections(), watching_for_handovers(), logged_kernel(log) as kernel:
+                    simulation = Simulation(spec, progress, kernel, setup=setup, direct=not_direct is None)
+                    if not_direct is not None and observer is None:
+                        omit_refreshes(simulation.cluster)
+                    output = _complete(simulation, profile_plugins)
+                    del simulation  # before the collection
+            except NeedsFullModel as error:
+                if not_direct is None:
+                    not_direct = str(error)
+                elif observer is None:
+                    observer = str(error)
+                else:
+                    raise
+                continue
+        if not_direct is None:
             return replace(output, path="direct", path_reason="the control plane is ideal and nothing observes it")
-        except NeedsFullModel as error:
-            reason = str(error)
-    with _fresh_setup(spec) as setup:
-        return _on_full_model(spec, progress, profile_plugins, log, setup, reason)
-
-
-def _on_full_model(
-    spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None, setup: Setup, reason: str
-) -> RunOutput:
-    with rare_collections(), logged_kernel(log) as kernel:
-        return replace(_complete(Simulation(spec, progress, kernel, setup=setup), profile_plugins), path_reason=reason)
+        return replace(output, path_reason=not_direct)
 
 
 @contextmanager

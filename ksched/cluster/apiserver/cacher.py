@@ -14,6 +14,7 @@ from typing import Any
 from ksched.cluster.apiserver.errors import ApiError, gone
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.etcd.ops import KeyValue, WatchBatch
+from ksched.objects import KubeObject
 from ksched.objects.machinery.kind import FieldGetter, Kind
 from ksched.sim.kernel import SECOND, Kernel
 
@@ -68,10 +69,11 @@ class _Change(WatchEvent):
 class Watcher:
     """One client's watch. ``notice`` sends a change if the watch selects the object, before or after it."""
 
-    __slots__ = ("by_index_alone", "id", "index_value", "notice", "outlasts_gaps", "send")
+    __slots__ = ("by_index_alone", "id", "index_value", "notice", "outlasts_gaps", "selection", "send")
 
     def __init__(self, watcher_id: int, selection: Selection, send: Callable[[WatchEvent], object]) -> None:
         self.id = watcher_id
+        self.selection = selection
         self.send = send
         self.notice: Callable[[_Change], object] = send if selection.everything else _selective(selection, send)
         self.index_value: str | None = None
@@ -182,6 +184,12 @@ class Cacher:
         self._forgotten = max(self._forgotten, min(revision, self.revision))
 
     # -- etcd's watch -----------------------------------------------------------------------------------------
+
+    def clients_watching(self, obj: KubeObject) -> int:
+        """Count the watches of clients that an update of an object would reach."""
+        indexed = self._by_index.get(self._index_of(obj) or "", {})
+        watchers = (*self._everyone.values(), *indexed.values())
+        return sum(not watcher.outlasts_gaps and watcher.selection.matches(obj) for watcher in watchers)
 
     def receive(self, batch: WatchBatch) -> None:
         """Apply one revision's changes and send them to the watchers."""

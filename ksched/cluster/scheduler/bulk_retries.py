@@ -15,13 +15,13 @@ import numpy as np
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.shortages import Shortages
 from ksched.common.row_store import RowStore
-from ksched.framework import Cycle, Decision, Outcome, QueuedPod
+from ksched.framework import Cycle, Decision, Outcome, PostFilterResult, QueuedPod
 from ksched.framework.queue.entries import NO_SLOT, Cohort
 from ksched.framework.signing import RetrySigner
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
 from ksched.sim.kernel import Kernel
-from ksched.tables import USAGE, Memo, PodView
+from ksched.tables import Memo, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 
 if TYPE_CHECKING:
@@ -31,6 +31,7 @@ MIN_BACKLOG = 4
 """Waiting pods from which array operations cost less than single attempts."""
 _BATCH = 4096
 """Pods examined at once. Each new signature costs a pass over them."""
+_ANY_KIND = -1
 _UNRECORDED = -1
 _NO_ROWS: Int64Array = np.zeros(0, dtype=np.int64)
 
@@ -65,6 +66,8 @@ class _Failure(NamedTuple):
     message: int
     """The hash of its message."""
     plugins: frozenset[str]
+    decision: Decision | None = None
+    post_filter: PostFilterResult | None = None
 
 
 class _KnownFailures(RowStore):
@@ -84,8 +87,10 @@ class _KnownFailures(RowStore):
     def add(self, signature: Hashable, failure: _Failure) -> None:
         row = self.extend(1)
         self.by_signature[signature] = self.first + row
-        self.kind[row], self.record[row], self.message[row], plugins = failure
-        self.plugins |= plugins
+        self.kind[row] = failure.kind
+        self.record[row] = failure.record
+        self.message[row] = failure.message
+        self.plugins |= failure.plugins
 
     def expire(self, state: Hashable) -> None:
         """Forget all failures unless the cluster is still in the same ``state``."""
@@ -95,7 +100,7 @@ class _KnownFailures(RowStore):
 
 
 class BulkRetries:
-    """The bulk retries of one scheduler whose decisions take no time."""
+    """The retries of one scheduler. If its decisions take time, each is an event, and only :meth:`repeat` helps."""
 
     def __init__(self, scheduler: Scheduler, kernel: Kernel, sink: FailureSink) -> None:
         self.until: float = math.inf
@@ -113,20 +118,45 @@ class BulkRetries:
         """Failures of pods that have nothing to preempt, by signature and rejections. These outlast a cluster state."""
         self._gangs: dict[Hashable, list[str]] = {}
         """The uids of signed pods by gang."""
-        is_counted = not (sink.needs_rejections or scheduler.cluster.stores_conditions)
-        self._shortages = Shortages(next(iter(scheduler.frameworks.values()))) if is_counted else None
-        usage = scheduler.cache.table.logs[USAGE]
-        self._queue.position = lambda: usage.position
+        self._messages = scheduler.messages
+        self._needs_counts = sink.needs_rejections or self._messages.are_needed or not scheduler.decides_at_once
+        """Whether anything reads how many nodes an attempt rejected."""
+        framework = next(iter(scheduler.frameworks.values()))
+        self._shortages = Shortages(framework, self._queue.has_pods, has_fingerprints=self._needs_counts)
+        self._by_fingerprint: Memo[int, _Failure] = Memo()
 
     # -- signing pods after an individual attempt -----------------------------------------------------------
 
     def sign(self, attempt: Attempt) -> Hashable | None:
         """Return the retry signature of a pod that found no node, if its next attempts may be made in bulk."""
-        # Pods that have failed once arrived at different times, and each would be a cohort of its own.
-        is_early = not attempt.queued.rejections and self._shortages is None
-        if is_early or len(self._queue) < MIN_BACKLOG or attempt.pod.key == self.exempt:
+        pod = attempt.pod
+        if len(self._queue) < MIN_BACKLOG or pod.key == self.exempt:
             return None
-        return self._sign(attempt.cycle, attempt.decision)
+        signature = self._sign(attempt.cycle, attempt.decision)
+        if signature is not None:
+            kind = self._members.kinds.number(signature, attempt.decision.plugins)
+            self._shortages.note(kind, attempt.framework, attempt.cycle, attempt.decision)
+            attempt.queued.signed = kind, pod
+        return signature if self._scheduler.decides_at_once else None
+
+    def repeat(self, queued: QueuedPod) -> tuple[Decision, PostFilterResult, Hashable | None] | None:
+        """Return the decision, PostFilter result and signature of a popped pod if its shortage persists."""
+        if queued.signed is None or (self._scheduler.decides_at_once and not self._messages.are_refreshed):
+            return None  # such a pod would have failed in bulk
+        kind, earlier = queued.signed
+        pod = queued.pod
+        is_unchanged = pod.info is earlier.info and pod.labels == earlier.labels and pod.gang is None
+        is_watched = pod.key == self.exempt or self._sink.attempts >= self.until
+        if is_watched or not is_unchanged or pod.nominated_node:
+            return None
+        if not self._shortages.persisting(kind, self._members.kinds.rows):
+            return None
+        failure = self._shortage_failure(int(self._shortages.fingerprints(kind)), pod)
+        assert failure.decision is not None and failure.post_filter is not None
+        decision = failure.decision.of(pod, queued.attempts)
+        decision.time_ns = self._kernel.now
+        signature = self._members.kinds.signatures[kind] if self._scheduler.decides_at_once else None
+        return decision, failure.post_filter, signature
 
     def sign_group(self, cycle: Cycle, group: Sequence[QueuedPod], decision: Decision) -> list[Hashable | None]:
         """Return the retry signatures of a group that was rejected before any of its pods was tried.
@@ -142,14 +172,16 @@ class BulkRetries:
             for queued in group
         )
         signature = None
-        if is_uniform and decision.outcome is Outcome.UNSCHEDULABLE and not self._scheduler.cluster.stores_conditions:
+        may_join = self._scheduler.decides_at_once and not self._messages.are_needed
+        if may_join and is_uniform and decision.outcome is Outcome.UNSCHEDULABLE:
             signature = self._signers[first.pod.scheduler_name].sign(cycle, first.pod, as_group=True)
         if signature is None:
             return [None] * len(group)
         of_first, of_others = (signature, len(group), True), (signature, len(group), False)
         self._expire()
-        self._remember(of_first, decision, frozenset())
-        self._remember(of_others, None, frozenset())
+        for own, record in (of_first, self._sink.failure_number(decision)), (of_others, _UNRECORDED):
+            if own not in self._known.by_signature:
+                self._known.add(own, _Failure(self._members.kinds.number(own, frozenset()), record, 0, frozenset()))
         return [of_first if queued is first else of_others for queued in group]
 
     def _sign(self, cycle: Cycle, decision: Decision) -> Hashable | None:
@@ -166,11 +198,7 @@ class BulkRetries:
             and cycle.failure is not None
             and cycle.failure.evaluation.outcome.node_names is None
         )
-        signature = self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
-        if signature is not None and self._shortages is not None:
-            kind = self._members.kinds.number(signature, decision.plugins)
-            self._shortages.note(kind, self._scheduler.frameworks[pod.scheduler_name], cycle, decision)
-        return signature
+        return self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
 
     def joined(self, queued: QueuedPod) -> None:
         """Complete the columns of a pod that has joined a cohort."""
@@ -186,7 +214,7 @@ class BulkRetries:
         slot = self._queue.slot_of(pod.metadata.uid or "")
         if slot == NO_SLOT:
             return
-        if self._scheduler.cluster.stores_conditions:
+        if self._messages.are_refreshed:
             condition = condition_of(pod.status.conditions, "PodScheduled")
             message = condition.message if condition is not None and condition.reason == "Unschedulable" else None
             self._members.reported[slot] = hash(message)
@@ -203,53 +231,104 @@ class BulkRetries:
 
     def run(self) -> None:
         """Fail the pods at the head of the queue, up to the first that needs an individual attempt."""
-        now, members, shortages = self._kernel.now, self._members, self._shortages
-        while cohorts := self._queue.next_cohorts(now, _BATCH):
+        while cohorts := self._queue.next_cohorts(self._kernel.now, _BATCH):
             if self._sink.attempts + sum([cohort.size for cohort in cohorts]) > self.until:
                 del cohorts[1:]
                 if self._sink.attempts + cohorts[0].size > self.until:
                     return
-            slots = (cohorts[0].slots if len(cohorts) == 1 else np.concatenate([c.slots for c in cohorts]))[:_BATCH]
-            kinds, plugins = members.kind[slots], frozenset[str]().union(*[cohort.plugins for cohort in cohorts])
-            persists = None
-            if shortages is not None and plugins:
-                persists = shortages.persisting(kinds, members.kinds.rows, min([c.failed_at for c in cohorts]))
-            if self._fail(cohorts, slots, kinds, plugins, persists) < len(slots):
+            slots = cohorts[0].slots
+            if len(cohorts) > 1:
+                slots = np.concatenate([cohort.slots for cohort in cohorts])
+            slots = slots[:_BATCH]
+            if self._fail(cohorts, slots) < len(slots):
                 return
 
-    def _fail(
-        self,
-        cohorts: list[Cohort],
-        slots: Int64Array,
-        kinds: Int64Array,
-        plugins: frozenset[str],
-        persists: BoolArray | None,
-    ) -> int:
-        """Fail and count the leading pods whose shortage ``persists``, or that a probe of their signature rules out."""
-        members, known, now = self._members, self._known, self._kernel.now
-        others = np.arange(len(slots)) if persists is None else (~persists).nonzero()[0]
-        rows = self._leading_failures(slots, kinds, others, probes=bool(plugins), trusts_requests=persists is not None)
-        if self._scheduler.cluster.stores_conditions:
-            unreported = (members.reported[slots[: len(rows)]] != known.message[rows]).nonzero()[0]
-            rows = rows[: unreported[0]] if len(unreported) else rows
-        if not (count := others.item(len(rows)) if len(rows) < len(others) else len(slots)):
+    def _fail(self, cohorts: list[Cohort], slots: Int64Array) -> int:
+        """Fail and count the leading pods whose shortage persists, or that a probe of their signature rules out."""
+        members = self._members
+        known = self._known
+        kinds = members.kind[slots]
+        plugins = frozenset[str]().union(*[cohort.plugins for cohort in cohorts])  # none for pod groups
+        persists = self._shortages.persisting(kinds, members.kinds.rows)
+        # A probe may make room for new kinds by forgetting these.
+        fingerprints = self._shortages.fingerprints(kinds) if self._needs_counts else None
+        others = (~persists).nonzero()[0]
+        rows = self._leading_failures(slots, kinds, others, probes=bool(plugins))
+        count = others.item(len(rows)) if len(rows) < len(others) else len(slots)
+        probed = others[: len(rows)]
+
+        records = None
+        if count and fingerprints is not None:
+            records, messages = self._shortage_failures(slots[:count], persists[:count], fingerprints)
+            if len(rows):
+                records[probed] = known.record[rows]
+                messages[probed] = known.message[rows]
+            count = self._report(slots[:count], messages)
+            probed = probed[probed < count]
+            rows = rows[: len(probed)]
+        if not count:
             return 0
-        failed = repeated = slots[:count]
+
+        failed = slots[:count]
         if len(rows):
-            members.kind[probed := slots[others[: len(rows)]]] = known.kind[rows]
+            members.kind[slots[probed]] = known.kind[rows]
             if plugins:
-                plugins = known.plugins if persists is None else known.plugins | plugins
-        self._queue.fail_next(cohorts, failed, now, plugins)
+                plugins = known.plugins if len(rows) == count else known.plugins | plugins
+        self._queue.fail_next(cohorts, failed, self._kernel.now, plugins)
         contended = self._scheduler.is_contended(members.pods[slots.item(0)].pod)
         self._scheduler.progress.record_failures(members, failed, contended=contended)
+        if records is not None:
+            self._record(failed, records[:count], of_groups=not plugins)
+            return count
         if len(rows):
-            failures, repeated = known.record[rows], _NO_ROWS if persists is None else failed[persists[:count]]
-            if not plugins:  # pod groups
-                probed, failures = probed[failures != _UNRECORDED], failures[failures != _UNRECORDED]
-            self._sink.record_many(now, members.record[probed], members.attempts[probed], failures)
-        if len(repeated):
-            self._sink.record_repeats(members.record[repeated], members.attempts[repeated])
+            self._record(slots[probed], known.record[rows], of_groups=not plugins)
+            failed = failed[persists[:count]]
+        if len(failed):
+            self._sink.record_repeats(members.record[failed], members.attempts[failed])
         return count
+
+    def _shortage_failures(
+        self, slots: Int64Array, persists: BoolArray, fingerprints: Int64Array
+    ) -> tuple[Int64Array, Int64Array]:
+        """Return the record and the message of each pod whose shortage ``persists``, looking up one of each kind."""
+        members = self._members
+        kinds = members.kind[slots]
+        positions = np.arange(len(slots))
+        members.kinds.example[kinds] = positions
+        examples = members.kinds.example[kinds]
+        distinct = ((examples == positions) & persists).nonzero()[0]
+        known = self._by_fingerprint.get
+        failures = [
+            known(fingerprint) or self._shortage_failure(fingerprint, members.pods[slot].pod)
+            for fingerprint, slot in zip(fingerprints[distinct].tolist(), slots[distinct].tolist(), strict=True)
+        ]
+        records, messages = np.zeros((2, len(slots)), dtype=np.int64)
+        records[distinct] = [failure.record for failure in failures]
+        if self._messages.are_needed:
+            messages[distinct] = [failure.message for failure in failures]
+        return records[examples], messages[examples]
+
+    def _report(self, slots: Int64Array, messages: Int64Array) -> int:
+        """Return how many of the leading pods can fail with these messages without a write to their status."""
+        if not self._messages.are_needed:
+            return len(slots)
+        members = self._members
+        changed = (members.reported[slots] != messages).nonzero()[0]
+        if len(changed):
+            if self._messages.on_omitted is None:
+                return changed.item(0)
+            self._messages.on_omitted(members.pods[slots.item(0)].pod.pod, len(changed))
+            members.reported[slots] = messages
+        return len(slots)
+
+    def _record(self, slots: Int64Array, records: Int64Array, *, of_groups: bool) -> None:
+        if of_groups:
+            is_recorded = records != _UNRECORDED
+            slots = slots[is_recorded]
+            records = records[is_recorded]
+        self._sink.record_many(self._kernel.now, self._members.record[slots], self._members.attempts[slots], records)
+
+    # -- probes: evaluations without side effects -----------------------------------------------------------
 
     def _expire(self) -> None:
         scheduler = self._scheduler
@@ -257,15 +336,15 @@ class BulkRetries:
         logs = (*table.logs.values(), table.renewed, scheduler.nominator.log)
         self._known.expire((scheduler.progress.version, table.namespaces.version, *[log.position for log in logs]))
 
-    def _leading_failures(
-        self, slots: Int64Array, kinds: Int64Array, among: Int64Array, *, probes: bool, trusts_requests: bool
-    ) -> Int64Array:
+    def _leading_failures(self, slots: Int64Array, kinds: Int64Array, among: Int64Array, *, probes: bool) -> Int64Array:
         """Return the rows in ``_known`` of the pods at some positions, up to the first that is not known to fail."""
-        members, known, shortages, end = self._members, self._known, self._shortages if trusts_requests else None, 0
-        if not len(among) or (shortages is not None and shortages.is_decisive(kinds.item(among.item(0)))):
+        members = self._members
+        known = self._known
+        if not len(among) or self._shortages.is_over(kinds.item(among.item(0))):
             return _NO_ROWS
         self._expire()
         kinds = kinds[among]
+        end = 0
         while True:
             is_unknown = members.kinds.failure[kinds[end:]] < known.first
             offset = int(is_unknown.argmax())
@@ -274,7 +353,7 @@ class BulkRetries:
                 break
             end += offset
             kind = kinds.item(end)
-            if shortages is not None and shortages.is_decisive(kind):
+            if self._shortages.is_over(kind):
                 break
             signature = members.kinds.signatures[kind]
             if signature is not None and probes and signature not in known.by_signature:
@@ -287,32 +366,47 @@ class BulkRetries:
         return members.kinds.failure[kinds[:end]] - known.first
 
     def _probe(self, pod: PodView, signature: Hashable) -> None:
-        """Evaluate a pod without side effects, and remember the result if it can neither be placed nor preempt."""
+        """Evaluate a pod, and remember the result if it can neither be placed nor preempt."""
         framework = self._scheduler.frameworks[pod.scheduler_name]
+        signer = self._signers[pod.scheduler_name]
+        is_hopeless = not (framework.may_preempt(pod) or framework.nominator.concerns(pod))
+        if signer.undeclared and not is_hopeless:  # dry runs would call them
+            return
         cycle = framework.new_cycle(pod, now=self._kernel.now)
-        decision = framework.rejection(pod, cycle)
+        decision = framework.rejection(pod, cycle, without=signer.undeclared)
         if decision is None or decision.outcome is not Outcome.UNSCHEDULABLE:
             return
         key = None
-        if not (framework.may_preempt(pod) or framework.nominator.concerns(pod)):
+        failure = None
+        if is_hopeless:
             contents = cycle.objects.kinds_seen, framework.table.counts.any_terms, cycle.failure.evaluation.cache_key()
             rejections = decision.rejections if decision.tally is None else frozenset(decision.tally.nodes.items())
             key = signature, contents, rejections
-            if (failure := self._hopeless.get(key)) is not None:
-                self._known.add(signature, failure)
+            failure = self._hopeless.get(key)
+        if failure is None:
+            result = framework.post_filter(cycle, pod, decision)
+            if result.nominated_node or self._sign(cycle, decision) != signature:
                 return
-        result = framework.post_filter(cycle, pod, decision)
-        if not result.nominated_node and self._sign(cycle, decision) == signature:
-            failure = self._remember(signature, decision, decision.plugins)
+            failure = self._failure(self._members.kinds.number(signature, decision.plugins), decision, result)
             if key is not None:
                 self._hopeless[key] = failure
+        assert failure.decision is not None
+        self._known.add(signature, failure)
+        self._shortages.note(failure.kind, framework, cycle, failure.decision)
 
-    def _remember(self, signature: Hashable, decision: Decision | None, plugins: frozenset[str]) -> _Failure:
-        kind = self._members.kinds.number(signature, plugins)
-        if decision is None:
-            failure = _Failure(kind, _UNRECORDED, 0, plugins)
-        else:
-            failure = _Failure(kind, self._sink.failure_number(decision), hash(decision.message()), plugins)
-        if signature not in self._known.by_signature:
-            self._known.add(signature, failure)
+    def _shortage_failure(self, fingerprint: int, pod: PodView) -> _Failure:
+        """Return the failure of a pod whose shortage persists. Only a new fingerprint needs the plugins."""
+        failure = self._by_fingerprint.get(fingerprint)
+        if failure is None:
+            framework = self._scheduler.frameworks[pod.scheduler_name]
+            cycle = framework.new_cycle(pod, now=self._kernel.now)
+            with self._scheduler.objects.plugin_values.paused():
+                decision = framework.rejection(pod, cycle, without=self._signers[pod.scheduler_name].undeclared)
+                assert decision is not None
+                result = framework.post_filter(cycle, pod, decision)
+            failure = self._by_fingerprint[fingerprint] = self._failure(_ANY_KIND, decision, result)
         return failure
+
+    def _failure(self, kind: int, decision: Decision, result: PostFilterResult) -> _Failure:
+        record = self._sink.failure_number(decision)
+        return _Failure(kind, record, hash(decision.message()), decision.plugins, decision, result)

@@ -27,6 +27,7 @@ from ksched.cluster.scheduler.held_pods import HeldPods, OtherPods
 from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.port import Handlers
 from ksched.cluster.scheduler.progress import RetryTracker, StallDetector
+from ksched.cluster.scheduler.status_messages import StatusMessages
 from ksched.common.options import Options
 from ksched.framework import (
     Action,
@@ -57,7 +58,6 @@ from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.quorum import coscheduling_group
 from ksched.framework.requirements import check_scheduler_count
 from ksched.objects import Pod
-from ksched.objects.machinery.meta import condition_of
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel, Timer
 from ksched.sim.streams import Streams
@@ -178,6 +178,7 @@ class Scheduler:
         self._kernel = kernel
         self.client = client  # released attribute; the scheduler itself uses only the port
         self.cluster = cluster = as_port(client)
+        self.messages = StatusMessages(are_refreshed=cluster.stores_conditions)
         if self.config.rate_limit:
             cluster.limit_rate(kernel, configuration.rate_limit)
         self.candidates = self.config.candidates
@@ -222,8 +223,8 @@ class Scheduler:
         return GroupCycles(self, self._kernel, self._features, groups, self._decision_time, steps)
 
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
-        """Report repeated failures to ``sink`` instead of ``on_decision``, if attempts take no time."""
-        if self.decides_at_once and not self.recorders:
+        """Report repeated failures to ``sink`` instead of ``on_decision``, where they can be made in bulk."""
+        if not self.recorders:
             self.retries = BulkRetries(self, self._kernel, sink)
         return self.retries
 
@@ -402,6 +403,8 @@ class Scheduler:
             if self._groups is not None and self._groups.try_schedule(queued):
                 return
             framework, cycle = self.cycle_of(queued)
+            if self._repeat_failure(queued, framework, cycle):
+                return
             cycle.others = self._others
             decision = framework.schedule(queued.pod, cycle, top=self.candidates)
         else:
@@ -418,6 +421,20 @@ class Scheduler:
             observe(decision)
         if scheduled or not self._preempt(attempt, tried):
             self._busy = False
+
+    def _repeat_failure(self, queued: QueuedPod, framework: Framework, cycle: Cycle) -> bool:
+        """Fail a pod without calling its plugins if their answers are known, and return whether they are."""
+        known = None if self.retries is None else self.retries.repeat(queued)
+        if known is None:
+            return False
+        decision, tried, signature = known
+        attempt = Attempt(framework, cycle, queued, decision, "", self.bindings.post)
+        attempt.retry_signature = signature
+        for observe in self.on_decision:
+            observe(decision)
+        self._unschedulable(attempt, tried.nominated_node)
+        self._busy = False
+        return True
 
     def _cycle_over(self) -> None:
         self._busy = False
@@ -601,6 +618,15 @@ class Scheduler:
         queued, now = attempt.queued, self._kernel.now
         self.progress.record_failure(attempt, plugins, now, contended=self.is_contended(pod))
         self.stalls.record_failure(attempt, plugins, message, self.progress.version)
+        reason = "SchedulerError" if is_error or attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
+        if attempt.cycle.awaits_admission:
+            reason = "SchedulingGated"
+        needs_write = (
+            not self.cluster.stores_conditions
+            or attempt.announced
+            or self.messages.needs_write(queued, reason, message, nominated)
+        )
+        queued.reported = hash(message)
         self.queue.requeue(
             queued, now, plugins=plugins, retry_at=attempt.cycle.retry_at, signature=attempt.retry_signature
         )
@@ -609,14 +635,7 @@ class Scheduler:
         self.nominator.add(attempt.pod, nominated)
         for recorder in self.recorders:
             recorder.failed(attempt.decision, message)
-        reason = "SchedulerError" if is_error or attempt.decision.outcome is Outcome.ERROR else "Unschedulable"
-        if attempt.cycle.awaits_admission:
-            reason = "SchedulingGated"
-        if (
-            self.cluster.stores_conditions
-            and not attempt.announced
-            and _is_reported(queued.pod.pod, reason, message, nominated)
-        ):
+        if not needs_write:
             return
         if in_cycle and self.config.rate_limit:
             self._awaited_writes += 1
@@ -624,10 +643,3 @@ class Scheduler:
             self.cluster.report_unschedulable(attempt.pod, reason, message, nominated, self._status_written)
         else:
             self.cluster.report_unschedulable(attempt.pod, reason, message, nominated)
-
-
-def _is_reported(pod: Pod, reason: str, message: str, nominated: str | None) -> bool:
-    """Return whether the pod's status already has this reason, message and nomination."""
-    known = condition_of(pod.status.conditions, "PodScheduled")
-    same = known is not None and (known.status, known.reason, known.message) == ("False", reason, message)
-    return same and nominated in (None, pod.status.nominated_node_name or "")

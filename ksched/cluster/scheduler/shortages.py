@@ -1,129 +1,241 @@
 """Rule out waiting pods by their requests alone, without calling a plugin.
 
-A pod that found too few resources on every node can fit later only on a node that has changed since. So all waiting
-requests are compared with the few changed nodes at once. The others fail again, rejected by the same plugins.
+A pod that found too few resources on every node fails again until a node has enough. So whenever a node's usage
+changes, it is compared with all waiting requests at once. The same comparison counts the nodes that lack each
+resource, which is all that the rejections of such an attempt depend on.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections import defaultdict
+from collections.abc import Callable, Hashable
+from typing import Any
 
 import numpy as np
 
 from ksched.framework import Cycle, Decision, Framework
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.signature_entry import SignatureEntry
+from ksched.framework.protocols import is_shipped, serves_only_gangs
 from ksched.tables import NODE, USAGE
-from ksched.tables.arrays import BoolArray, Int64Array, grown
+from ksched.tables.arrays import Int64Array, grown
 
 _MOST_COMPARISONS = 1 << 18
-"""Pods times nodes. Beyond that, asking the plugins once for each kind of pod is cheaper."""
+"""Kinds times nodes in one step, which bounds its memory."""
+_SPARE_COLUMNS = 512
+"""Kinds whose pods have left stay until there are this many, since pods of the same kind often follow."""
+_EXCLUDED, _LARGE_ENOUGH, _TOO_SMALL = range(3)
+"""What a node is to a kind, whatever its usage. An earlier filter rejects an excluded node."""
+_UNTRACKED = 0
+"""The column of all other kinds, which always may fit."""
 
 
 class Shortages:
-    """The requests of each kind of waiting pod (:class:`~ksched.framework.queue.entries.Kinds`) that lacks resources.
+    """The kinds of waiting pod (:class:`~ksched.framework.queue.entries.Kinds`) that lack resources, one per column.
 
-    Other kinds have zeros, which fit everywhere.
+    A kind's *fingerprint* is a 64-bit hash of its rejections: the sum of a random number for each resource that each
+    node lacks (Zobrist hashing). Equal fingerprints mean equal failures, across kinds and cluster states.
+
+    Args:
+        framework: Any framework of the scheduler.
+        waiting: Returns the number of waiting pods.
+        has_fingerprints: Whether to keep the fingerprints current.
     """
 
-    def __init__(self, framework: Framework) -> None:
-        self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
+    def __init__(self, framework: Framework, waiting: Callable[[], int], *, has_fingerprints: bool) -> None:
+        self._table = framework.table
+        self._objects = framework.objects
+        self._nominator = framework.nominator
+        self._waiting = waiting
+        self._has_fingerprints = has_fingerprints
         self._usage = self._table.logs[USAGE]
         self._basis: Hashable = None
-        self._nominations = self._nominator.log.position
-        self._trusted_from = 0
-        """Failures before this position of the usage log may have been due to nominated pods."""
+        random = np.random.default_rng(0)
+        self._hashes: dict[Hashable, int] = defaultdict(lambda: int(random.integers(-(1 << 63), 1 << 63)))
+        self._column_of: Int64Array = np.zeros(64, dtype=np.int64)
+        """By kind."""
         self._reset()
 
     def _reset(self) -> None:
-        self._rows: list[int] = []
-        """The rows of the table's resources that any kind requests, in the order of ``_requests``."""
-        self._requests: Int64Array = np.zeros((0, 64), dtype=np.int64)
-        self._priorities: Int64Array = np.zeros(64, dtype=np.int64)
+        self._column_of[:] = _UNTRACKED
+        self._size = 1
+        self._position = self._usage.position
+        self._resources: list[int] = []
+        """The rows of the table's resources that any kind requests."""
+        self._free: Int64Array = np.zeros((self._table.n, 0), dtype=np.int64)
+        """[node, resource], as of ``_position``."""
+        self._weights: Int64Array = np.zeros((0, 3), dtype=np.int64)
+        """[resource, role]: what the lack of a resource adds to a fingerprint."""
+        self._requests: Int64Array = np.zeros((0, 16), dtype=np.int64)
+        """[resource, column]."""
+        self._roles = np.zeros((self._table.n, 16), dtype=np.int8)
+        """[node, column]."""
+        self._fitting: Int64Array = np.ones(16, dtype=np.int64)
+        """The number of nodes that have enough and are not excluded."""
+        self._fingerprints: Int64Array = np.zeros(16, dtype=np.int64)
+        self._priorities: Int64Array = np.zeros(16, dtype=np.int64)
         self._highest_priority = -(1 << 63)
         self._is_decisive: dict[int, bool] = {}
-        """By kind, once it has been examined: whether resources are all that its pods lack."""
+        """By kind, once it has been examined: whether a pod is worth a cycle as soon as a node has enough."""
 
-    def _check_basis(self) -> None:
-        """Forget everything if a node has changed, or a dormant plugin may have woken up."""
-        basis = self._table.logs[NODE].position, self._objects.kinds_seen, self._table.counts.any_terms
+    # -- following the nodes --------------------------------------------------------------------------------
+
+    def _refresh(self) -> None:
+        """Apply the changes of usage. Forget everything if a node has changed, or a dormant plugin may be awake."""
+        table = self._table
+        basis = table.logs[NODE].position, self._objects.kinds_seen, table.counts.any_terms
         if basis != self._basis:
             self._basis = basis
             self._reset()
-        if self._nominator.log.position != self._nominations:
-            self._nominations, self._trusted_from = self._nominator.log.position, self._usage.position + 1
+        if self._position == self._usage.position:
+            return
+        changed = self._usage.touched(self._position)
+        self._position = self._usage.position
+        if not self._resources:
+            return
+        if changed is not None and len(changed) == 1:
+            self._update_nodes(slice(changed[0], changed[0] + 1))  # faster than an index array
+            return
+        nodes = np.arange(table.n) if changed is None else np.asarray(changed)
+        step = _MOST_COMPARISONS // self._size + 1
+        for start in range(0, len(nodes), step):
+            self._update_nodes(nodes[start : start + step])
+
+    def _free_on(self, nodes: Any) -> Int64Array:
+        """Return the free amounts, [node, resource]. An overcommitted node still has room for a request of zero."""
+        free = self._table.allocatable.T[nodes] - self._table.requested.T[nodes]
+        return np.maximum(free.take(self._resources, -1), 0)
+
+    def _update_nodes(self, nodes: Any) -> None:
+        states = np.array([self._free[nodes], self._free_on(nodes)])
+        self._free[nodes] = states[1]
+        columns = slice(self._size)
+        fitting, fingerprints = self._count(states, self._roles[nodes, columns], columns)
+        self._fitting[columns] += fitting[1] - fitting[0]
+        if fingerprints is not None:
+            self._fingerprints[columns] += fingerprints[1] - fingerprints[0]
+
+    def _count(self, free: Int64Array, roles: Any, columns: slice) -> tuple[Int64Array, Int64Array | None]:
+        """Sum what nodes add to ``_fitting`` and the fingerprints, [state, column].
+
+        ``free`` is [state, node, resource], and ``roles`` is [node, column].
+        """
+        lacks = self._requests[:, columns] > free[..., np.newaxis]
+        fits = (roles == _LARGE_ENOUGH) > np.logical_or.reduce(lacks, axis=2)
+        fitting = np.add.reduce(fits, axis=1)
+        if not self._has_fingerprints:
+            return fitting, None
+        weights = self._weights.take(roles, axis=1).swapaxes(0, 1)
+        return fitting, np.add.reduce(lacks * weights, axis=(1, 2))
+
+    # -- adding kinds ---------------------------------------------------------------------------------------
 
     def note(self, kind: int, framework: Framework, cycle: Cycle, decision: Decision) -> None:
-        """Examine the failure by which a pod has become one of a kind."""
-        self._check_basis()
+        """Examine the failure by which a pod has become one of a kind. PostFilter must have run."""
         if kind in self._is_decisive:
             return
+        pod = decision.pod
+        if self._nominator.nodes() or framework.may_preempt(pod):  # this failure depends on more than the free amounts
+            return
+        self._refresh()
+        if self._size > 2 * self._waiting() + _SPARE_COLUMNS:
+            self._reset()
         self._is_decisive[kind] = False
-        entry, pod = cycle.failure.evaluation.kept, decision.pod
-        if pod.gang is not None or framework.preempts_any_priority or not isinstance(entry, SignatureEntry):
+        entry = cycle.failure.evaluation.kept
+        if pod.gang is not None or decision.tally is None or not isinstance(entry, SignatureEntry):
             return
-        if decision.tally is None or entry.uncached is None or not entry.uncached.filters_are_cached:
+        plugin = entry.resource_filter()
+        order = next((order for order, other in framework.deciding.filters if other is plugin), None)
+        if order is None or not _is_reached_alike(entry, order):
             return
-        # Filters before the first that reads usage always reject the same nodes. No node may have reached a later one.
-        plugin, names = entry.resource_filter(), [column.plugin.name for column in entry.columns]
-        if (
-            plugin is not None
-            and not entry.uncached.selective
-            and decision.plugins <= {*names[: names.index(plugin.name) + 1]}
-        ):
-            self._add(kind, pod.priority, call_plugin(plugin, "required_resources", pod))
-            others = (column for column in entry.columns if column.plugin is not plugin)
-            self._is_decisive[kind] = not any(column.rejects or column.groups & USAGE for column in others)
+        verdicts = cycle.failure.filtered.first
+        orders = framework.verdicts.orders()[verdicts]
+        if orders.max() > order:  # a node had enough
+            return
 
-    def _add(self, kind: int, priority: int, amounts: dict[str, int]) -> None:
-        self._reserve(kind)
+        roles = np.where(framework.verdicts.resolvable()[verdicts], _LARGE_ENOUGH, _TOO_SMALL)
+        roles[orders < order] = _EXCLUDED
+        # What the failure consists of, beside the counts. Without victims, PostFilter reads only the nodes' roles.
+        others = tuple(rejection for rejection in decision.rejections if rejection.plugin != plugin.name)
+        rest = plugin.name, decision.nodes, others, decision.post_filter
+        column = self._add(call_plugin(plugin, "required_resources", pod), roles, self._hashes[rest])
+        self._reserve(kind + 1)
+        self._column_of[kind] = column
+        self._priorities[column] = pod.priority
+        self._highest_priority = max(self._highest_priority, pod.priority)
+        later = entry.columns[[cached.plugin for cached in entry.columns].index(plugin) + 1 :]
+        self._is_decisive[kind] = not any(cached.rejects or cached.groups & USAGE for cached in later)
+
+    def _add(self, amounts: dict[str, int], roles: Int64Array, fingerprint: int) -> int:
+        column = self._size
+        self._size += 1
+        if column == len(self._fitting):
+            self._requests = grown(self._requests, 2 * column)
+            self._roles = grown(self._roles, 2 * column)
+            self._fitting = grown(self._fitting, 2 * column)
+            self._fingerprints = grown(self._fingerprints, 2 * column)
+            self._priorities = grown(self._priorities, 2 * column)
         for resource, amount in amounts.items():
-            if (row := self._table.resource_row(resource)) not in self._rows:
-                self._rows.append(row)
-                self._requests = np.pad(self._requests, ((0, 1), (0, 0)))
-            self._requests[self._rows.index(row), kind] = amount
-        self._priorities[kind] = priority
-        self._highest_priority = max(self._highest_priority, priority)
+            position = self._position_of(resource)
+            self._requests[position, column] = amount
+        self._roles[:, column] = roles
+        own = slice(column, column + 1)
+        fitting, fingerprints = self._count(self._free[np.newaxis], self._roles[:, own], own)
+        self._fitting[own] = fitting[0]
+        if fingerprints is not None:
+            self._fingerprints[own] = fingerprints[0] + fingerprint
+        return column
 
-    def _reserve(self, kind: int) -> None:
-        if kind >= len(self._priorities):
-            self._requests, self._priorities = grown(self._requests, 2 * kind), grown(self._priorities, 2 * kind)
+    def _position_of(self, resource: str) -> int:
+        row = self._table.resource_row(resource)
+        if row not in self._resources:
+            self._resources.append(row)
+            self._requests = np.pad(self._requests, ((0, 1), (0, 0)))
+            weights = [0, self._hashes[resource, _LARGE_ENOUGH], self._hashes[resource, _TOO_SMALL]]
+            self._weights = np.vstack([self._weights, np.array(weights, dtype=np.int64)])
+            self._free = self._free_on(slice(self._table.n))
+        return self._resources.index(row)
 
-    def is_decisive(self, kind: int) -> bool:
-        """Return whether pods of a kind find a node as soon as one has the resources."""
-        return self._is_decisive.get(kind, False)
+    def _reserve(self, kinds: int) -> None:
+        if kinds > len(self._column_of):
+            self._column_of = grown(self._column_of, 2 * kinds)
 
-    def persisting(self, kinds: Int64Array, known_kinds: int, since: int) -> BoolArray | None:
-        """Return which pods are certain to fail as they last did; None if that is unknown.
+    # -- queries --------------------------------------------------------------------------------------------
 
-        Args:
-            kinds: The kind of each pod.
-            known_kinds: The number of kinds so far.
-            since: The position of the table's usage log at or before their last attempts.
+    def persisting(self, kinds: Any, known_kinds: int) -> Any:
+        """Return whether pods of these ``kinds``, or of one kind, are certain to fail for want of resources.
+
+        ``known_kinds`` is the number of kinds so far. Call this before the other queries.
         """
-        self._check_basis()
-        table, changed = self._table, self._usage.touched(since)
-        if changed is None or since < self._trusted_from or self._nominator.nodes():
-            return None
-        if not self._rows or len(changed) * len(kinds) > _MOST_COMPARISONS:
-            return None
+        self._refresh()
         self._reserve(known_kinds)
-        by_kind = known_kinds <= len(kinds)
-        examined = slice(known_kinds) if by_kind else kinds
-        requests = self._requests[:, examined]
-        persists: BoolArray
-        if len(changed) == 1:
-            size, used, node = table.allocatable.item, table.requested.item, changed[0]
-            free = np.array([[max(size(row, node) - used(row, node), 0)] for row in self._rows])
-            persists = np.logical_or.reduce(requests > free)
-        elif len(changed):
-            free = (table.allocatable.take(changed, 1) - table.requested.take(changed, 1)).take(self._rows, 0)
-            # An overcommitted node still has room for a request of zero.
-            is_short = np.logical_or.reduce(requests[:, np.newaxis] > np.maximum(free, 0)[:, :, np.newaxis])
-            persists = np.logical_and.reduce(is_short)
-        else:
-            persists = np.logical_or.reduce(requests)
-        lowest = min([priority for priority, pods in table.priorities.items() if pods], default=self._highest_priority)
+        columns = self._column_of[kinds]
+        if self._nominator.nodes():  # their requests count too
+            return columns < 0
+        persists = self._fitting[columns] == 0
+        running = [priority for priority, pods in self._table.priorities.items() if pods]
+        lowest = min(running, default=self._highest_priority)
         if lowest < self._highest_priority:  # some may preempt
-            persists &= self._priorities[examined] <= lowest
-        return np.asarray(persists.take(kinds) if by_kind else persists)
+            persists &= self._priorities[columns] <= lowest
+        return persists
+
+    def fingerprints(self, kinds: Any) -> Any:
+        """Return the fingerprints of kinds whose shortages persist, or of one such kind."""
+        return self._fingerprints[self._column_of[kinds]]
+
+    def is_over(self, kind: int) -> bool:
+        """Return whether a pod of a kind will probably find a node now."""
+        if not self._is_decisive.get(kind) or self._nominator.nodes():
+            return False
+        return bool(self._fitting[self._column_of[kind]])
+
+
+def _is_reached_alike(entry: SignatureEntry, order: int) -> bool:
+    """Return whether the same nodes reach the first cached filter that reads usage in every attempt."""
+    calls = entry.uncached
+    if calls is None or any(position < order for position, _ in calls.filters(calls.outcome.skipped)):
+        return False
+    return all(
+        serves_only_gangs(plugin) or (is_shipped(plugin) and hasattr(plugin, "pre_filter_never_rejects"))
+        for plugin in calls.pre_filters
+    )

@@ -24,7 +24,7 @@ from ksched.framework.decide.evaluation import (
     merge,
 )
 from ksched.framework.decide.invoke import call_plugin
-from ksched.framework.decide.plain import PlainEvaluation, normalized, raw_scores_of, wants_score
+from ksched.framework.decide.plain import PlainEvaluation, always_filters, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
@@ -150,6 +150,9 @@ class CachedEvaluation(PlainEvaluation):
         latest = None  # position of the last filter that contributed to ``first``
         nodes, verdicts = NodeView(self.plugins.table), self.plugins.verdicts
         for order, plugin in filters:
+            is_reached = PASSES in first or verdicts.orders()[first].max(initial=-1) > order
+            if not (is_reached or always_filters(plugin)):
+                continue
             result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
             codes = verdicts.encode(plugin, order, result, len(nodes))
             if codes is None:

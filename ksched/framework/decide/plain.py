@@ -73,12 +73,15 @@ class PlainEvaluation:
     def filter(self, rows: IntArray | None = None) -> Filtered:
         """Run every Filter on ``rows`` (None: all nodes).
 
-        The first plugin, in the order of the profile, that rejects a node is the reason on record.
+        The first plugin, in the order of the profile, that rejects a node is the reason on record. As upstream, a
+        filter is not called if those before it have rejected every node.
         """
         nodes = NodeView(self.plugins.table, rows)
         first = np.zeros(len(nodes), dtype=np.int32)
         for order, plugin in self.plugins.filters:
             if plugin.name in self.outcome.skipped:
+                continue
+            if plugin.name not in self._node_local and PASSES not in first and not always_filters(plugin):
                 continue
             result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
             verdicts = self.plugins.verdicts.encode(plugin, order, result, len(nodes))
@@ -119,6 +122,11 @@ class PlainEvaluation:
 
 Evaluation: TypeAlias = PlainEvaluation
 """An evaluation by either algorithm: the cached one is a subclass."""
+
+
+def always_filters(plugin: object) -> bool:
+    """Return whether a filter is called even if no node reaches it: its PostFilter may read what it has stored."""
+    return hasattr(plugin, "post_filter")
 
 
 def wants_score(plugin: Any, args: CallArgs, nodes: NodeView) -> bool:

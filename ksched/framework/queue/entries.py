@@ -66,6 +66,10 @@ class QueuedPod:
     """Whether the cause of the latest failure may pass with time alone."""
     contended = False
     """Whether that attempt timed out in Permit or met reservations of other pods, which may end without an event."""
+    reported = 0
+    """The hash of the failure message in its status."""
+    signed: tuple[int, PodView] | None = None
+    """Its kind after the latest attempt that gave it a retry signature, and the pod as it was then."""
 
     def __init__(self, pod: PodView, now: int) -> None:
         self.pod, self.attempts = pod, pod.earlier_attempts
@@ -82,17 +86,13 @@ class Cohort:
     """Pods that failed one after the other at one instant and have the same sort key.
 
     They would be neighbours in every sub-queue, so one entry stands for all without changing the order. ``plugins``
-    includes every plugin that rejected a member, and is empty if they back off as after an error. ``failed_at`` is
-    the queue's ``position`` at the earliest of their failures.
+    includes every plugin that rejected a member, and is empty if they back off as after an error.
     """
 
-    __slots__ = ("_parts", "entry", "failed_at", "place", "plugins", "queued_at", "size", "sort_key")
+    __slots__ = ("_parts", "entry", "place", "plugins", "queued_at", "size", "sort_key")
 
-    def __init__(
-        self, slots: Int64Array, queued_at: int, sort_key: Any, plugins: frozenset[str], failed_at: int
-    ) -> None:
+    def __init__(self, slots: Int64Array, queued_at: int, sort_key: Any, plugins: frozenset[str]) -> None:
         self._parts = [slots]
-        self.failed_at = failed_at
         self.size = len(slots)
         self.queued_at = queued_at
         self.sort_key = sort_key
@@ -114,7 +114,7 @@ class Cohort:
 
     def select(self, members: BoolArray | slice) -> Cohort:
         """Return the selected members as a cohort that is in no sub-queue."""
-        return Cohort(self.slots[members], self.queued_at, self.sort_key, self.plugins, self.failed_at)
+        return Cohort(self.slots[members], self.queued_at, self.sort_key, self.plugins)
 
     def absorb(self, other: Cohort) -> bool:
         """Append the members of ``other`` if both can be one cohort, and return whether they can."""
@@ -123,7 +123,6 @@ class Cohort:
         self._parts += other._parts
         self.size += other.size
         self.plugins |= other.plugins
-        self.failed_at = min(self.failed_at, other.failed_at)
         return True
 
 
@@ -136,7 +135,7 @@ class Kinds(RowStore):
     """Numbers for the pairs of a retry signature and the rejecting plugins. Members of one kind are interchangeable."""
 
     example: Int64Array
-    """Scratch space for :meth:`Members.one_of_each_kind`."""
+    """Scratch space for finding one member of each kind."""
     helped: Int64Array
     """Scratch space for whether an event may help."""
     failure: Int64Array
@@ -176,9 +175,8 @@ class Members(RowStore):
     record: Int64Array
     """The recorder's number for the pod."""
     reported: Int64Array
-    """The hash of the failure message in the pod's status."""
 
-    _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended")
+    _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended", "reported")
 
     def __init__(self) -> None:
         super().__init__()

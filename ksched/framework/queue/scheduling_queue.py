@@ -57,8 +57,6 @@ class SchedulingQueue:
         self._options = options or QueueOptions()
         self._interests = Interests(events or {}, hints=self._options.queueing_hints)
         self.members = Members()
-        self.position: Callable[[], int] = int
-        """Returns a number that grows as the cluster changes. Cohorts note it when they fail."""
         self._pods: dict[str, QueuedPod] = {}
         """Every pod that waits or is in flight, by uid."""
         self.has_pods: Callable[[], int] = self._pods.__len__
@@ -179,9 +177,7 @@ class SchedulingQueue:
         elif signature is None:
             self._wait(queued, now)
         else:
-            self._wait(
-                Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins, self.position()), now
-            )
+            self._wait(Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins), now)
         if retry_at is not None:
             heappush(self._timed_retries, (retry_at, queued.cycle, queued))
         if self._missed is not None:
@@ -218,7 +214,7 @@ class SchedulingQueue:
         members.attempts[slots] += 1
         (members.rejections if plugins else members.errors)[slots] += 1
         members.cycle[slots] = self._cycle = self._cycle + 1  # compared only with the cycles of single pods
-        self._wait(Cohort(slots, now, key, plugins, self.position()), now)
+        self._wait(Cohort(slots, now, key, plugins), now)
 
     def _wait(self, entry: Entry, now: int) -> None:
         """Let rejected pods wait for an event, and others for the end of their back-off."""
@@ -440,7 +436,7 @@ class SchedulingQueue:
         for slot, count in zip(entry.slots[is_short].tolist(), failures[is_short].tolist(), strict=True):
             slots.setdefault(times[count - fewest], []).append(slot)
         for time in sorted(slots):
-            yield Cohort(np.array(slots[time]), since, entry.sort_key, entry.plugins, entry.failed_at), time
+            yield Cohort(np.array(slots[time]), since, entry.sort_key, entry.plugins), time
         if (rest := entry.select(~is_short)).size:
             yield rest, latest
 

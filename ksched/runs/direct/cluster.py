@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.client import Client
@@ -66,16 +66,21 @@ def full_model_reasons(setup: Setup) -> Iterator[str]:
     yield from _trace_reasons(setup)
 
 
-def _option_reasons(setup: Setup) -> Iterator[str]:
+def changed_options(setup: Setup, components: Sequence[str]) -> Iterator[str]:
+    """Name the options that make these components differ from ideal ones."""
     assert setup.replay is not None
     supported = _SUPPORTED_OPTIONS if setup.replay.get("expand") == "workloads" else _SUPPORTED_OPTIONS | {"enabled"}
-    for component in _COMPONENTS:
+    for component in components:
         given, usual = getattr(setup.options, component), ClusterConfig.model_fields[component].default
         if usual is not None:
             changed = [name for name, value in given if value != getattr(usual, name) and name not in supported]
             yield from (f"cluster.{component}.{name} is set" for name in changed)
         elif given is not None:
             yield f"cluster.{component} is set"
+
+
+def _option_reasons(setup: Setup) -> Iterator[str]:
+    yield from changed_options(setup, _COMPONENTS)
     if setup.options.has_services:
         yield "Services route to pods"
     if setup.options.scheduler.instances > 1:

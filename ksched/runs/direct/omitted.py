@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any, NoReturn, TypeVar
 
-from ksched.objects import ObjectMeta, Pod, ReplicaSet
+from ksched.objects import Condition, ObjectMeta, Pod, ReplicaSet
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.machinery.base import KubeModel, camel, copy_as, values_of
 
@@ -22,6 +22,7 @@ _OMITTED: dict[type[KubeModel], tuple[str, Iterable[str]]] = {
     PodStatus: ("a pod's status.", PodStatus.model_fields.keys() - _KEPT_STATUS),
     ObjectMeta: ("metadata.", ("resource_version",)),
     ReplicaSet: ("a ReplicaSet's ", ("status",)),
+    Condition: ("the scheduler's ", ("message",)),
 }
 _reasons: ContextVar[list[str]] = ContextVar("reasons")
 
@@ -56,7 +57,7 @@ def watching_for_handovers() -> Iterator[None]:
 
 
 def guarded(model: ModelT) -> ModelT:
-    """Return a copy of a pod's metadata or status, or of a ReplicaSet, that reports reads of omitted fields."""
+    """Return a copy of an object that reports reads of the fields that its class has in ``_OMITTED``."""
     return copy_as(_guarded_class(type(model)), model) if type(model) in _OMITTED else model
 
 
@@ -78,6 +79,8 @@ def _guarded_class(cls: Any) -> Any:
     derived = type(cls.__name__, (cls,), {"__module__": cls.__module__, "__slots__": (), "replaced": replaced})
     for name in omitted:
         setattr(derived, name, reporting(prefix + camel(name)))
+    if cls is Condition:  # the api-server compares them in each status update
+        derived.__eq__ = lambda self, other: isinstance(other, cls) and values_of(self) == values_of(other)  # type: ignore[method-assign,assignment,misc]
     # Serialization, comparison, copying and vars() all go through __dict__, which cannot be set on a finished class.
     whole = type("Whole", (), {"__slots__": (), "__dict__": reporting(f"all of {prefix}*")})
     derived.__bases__ = (whole, cls)

@@ -68,6 +68,7 @@ class InterPodAffinity:
     """Filters by required terms of the pod and required anti-affinity of others, scores by everything preferred."""
 
     name = "InterPodAffinity"
+    pre_filter_never_rejects = True
     Args = InterPodAffinityArgs
 
     def __init__(self, args: InterPodAffinityArgs, features: Features = DEFAULT_FEATURES) -> None:

@@ -132,6 +132,7 @@ class PodTopologySpread:
     """Filters by DoNotSchedule constraints, scores by ScheduleAnyway constraints."""
 
     name = "PodTopologySpread"
+    pre_filter_never_rejects = True
     Args = PodTopologySpreadArgs
 
     def __init__(self, args: PodTopologySpreadArgs) -> None:

@@ -58,6 +58,19 @@ def unless_gone(write: Call) -> Generator[Call, Any, Any]:
     return result
 
 
+def noting_calls(steps: Steps) -> Generator[Call | Sequence[Call], Any, bool]:
+    """Run ``steps``, and return whether they made any call."""
+    has_called = False
+    answer = None
+    while True:
+        try:
+            wanted = steps.send(answer)
+        except StopIteration:
+            return has_called
+        has_called = has_called or bool(wanted)
+        answer = yield wanted
+
+
 def part(steps: Steps) -> Call:
     """Wrap ``steps`` as a call for concurrent use. Its response is (None, error)."""
     return lambda then: run(steps, lambda error: then(None, error))

@@ -6,6 +6,8 @@ environment variable and a hostname for it, too: without those they share one sp
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from operator import attrgetter
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError
@@ -21,7 +23,7 @@ from ksched.cluster.controllers.common.pods import (
     removal_order,
 )
 from ksched.cluster.controllers.common.status import without_finalizer
-from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, unless_gone
+from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, noting_calls, unless_gone
 from ksched.cluster.controllers.jobs import indexes
 from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import parse_indexes
@@ -47,6 +49,11 @@ SUSPENDED = "Suspended"
 _OWN_NAME = "kubernetes.io/job-controller"
 
 
+_PENDING_STATE = attrgetter(
+    "metadata.uid", "metadata.annotations", "metadata.finalizers", "metadata.deletion_timestamp", "status.phase"
+)
+
+
 class JobController(Controller):
     """Keys are ``namespace/name`` of Jobs."""
 
@@ -58,6 +65,8 @@ class JobController(Controller):
         self._jobs = context.informer(Job)
         self._all_pods = context.informer(Pod)
         self._failures: dict[str, Failures] = {}
+        self._at_rest: dict[str, tuple[Job, Sequence[Pod]]] = {}
+        """The Jobs whose last sync did nothing, with the objects that it saw."""
         self.orphans = WorkQueue(context.kernel, self.release, context.config)
         self._pods = Owned(context, Pod, Job, self._enqueue_batched)
         self._tracker = Tracker(context)
@@ -114,6 +123,7 @@ class JobController(Controller):
     def sync(self, key: str) -> Steps:
         """Reconcile a Job's pods and status."""
         job = self._jobs.find(key)
+        last = self._at_rest.pop(key, None)
         if job is None or finished_condition(job) is not None:
             self._failures.pop(key, None)
             if job is None:
@@ -124,7 +134,17 @@ class JobController(Controller):
             return
         may_act = self._pods.expectations.satisfied(key)
         pods = yield from self._pods.claim(job)
-        sync = JobSync(job, pods)
+        # Most syncs of a waiting Job follow a new message from the scheduler.
+        is_at_rest = last is not None and last[0] is job and _wait_as_before(last[1], pods)
+        if not is_at_rest:
+            sync = JobSync(job, pods)
+            has_written = yield from noting_calls(self._reconcile(sync, may_act))
+            has_timer = job.spec.active_deadline_seconds is not None or sync.failures.number or sync.last_failures
+            is_at_rest = may_act and not (has_written or has_timer)
+        if is_at_rest:
+            self._at_rest[key] = job, tuple(pods)
+
+    def _reconcile(self, sync: JobSync, may_act: bool) -> Steps:
         self._count(sync)
         sync.finished = self._outcome(sync)
         failed: ApiError | None
@@ -373,3 +393,11 @@ def _restarts_exceed(job: Job, pods: list[Pod], limit: int) -> bool:
         for status in (*pod.status.init_container_statuses, *pod.status.container_statuses)
     )
     return restarts > 0 if limit == 0 else restarts >= limit
+
+
+def _wait_as_before(before: Sequence[Pod], after: Sequence[Pod]) -> bool:
+    """Return whether only pending pods have changed, in nothing that the controller reads."""
+    return len(before) == len(after) and all(
+        old is new or (not new.spec.node_name and _PENDING_STATE(old) == _PENDING_STATE(new))
+        for old, new in zip(before, after, strict=True)
+    )
