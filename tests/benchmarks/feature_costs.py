@@ -124,7 +124,8 @@ class Row(NamedTuple):
 
 CRASH = {"schedule": [{"at": "30m", "for": "10m", "node_crash": {"node": "n003"}}]}
 USAGE = {"cpu": {"share": 0.6, "spread": 0.3, "varies": 0.2}}
-DESCHEDULER = {"interval": "5m", "strategies": ["LowNodeUtilization"]}
+THRESHOLDS = {"thresholds": {"cpu": 30}, "targetThresholds": {"cpu": 70}}
+DESCHEDULER = {"interval": "5m", "strategies": {"LowNodeUtilization": THRESHOLDS}}
 ROWS = {
     "defaults": Row("default settings"),
     "tuned": Row(
