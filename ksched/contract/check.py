@@ -27,7 +27,7 @@ from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.mistakes import check_methods, definition, line_of, meant_methods, misspelt
 from ksched.framework.protocols import POINTS, implements
-from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries
+from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
 
@@ -263,6 +263,11 @@ def cost_notes(plugin: object) -> Iterator[str]:
         yield (
             f"because of {', '.join(POINTS[point] for point in points)}, each waiting pod is retried individually "
             f"after each completion: a backlog of 1,000 pods takes about 500,000 calls. To avoid that, {remedy}"
+        )
+    elif implements(plugin, "filter") and is_undeclared_filter(plugin):
+        yield (
+            "each pod that filter keeps waiting is retried individually after each completion. To avoid that, "
+            "set node_local = True if a node's result depends only on that node and the pod"
         )
     if implements(plugin, "score") and not getattr(plugin, "node_local", False):
         yield (

@@ -49,7 +49,7 @@ def signs_retries(plugin: object) -> bool:
     return "retry_signature" in vars(type(plugin)) and has_method(plugin, "retry_signature")
 
 
-def _is_undeclared(plugin: object) -> bool:
+def is_undeclared_filter(plugin: object) -> bool:
     """Return whether a Filter plugin promises nothing of its results, but is called only when a node reaches it."""
     is_declared = signs_retries(plugin) or getattr(plugin, "node_local", False)
     return not (is_declared or hasattr(plugin, "pre_filter") or always_filters(plugin))
@@ -59,7 +59,7 @@ def blocks_bulk_retries(plugin: object, point: str) -> bool:
     """Return whether a plugin must be called at one of the ``RETRY_POINTS`` for each attempt that it does not skip."""
     if point == "place" or (point == "queueSort" and getattr(plugin, "order_changes", False)):
         return True
-    if point == "filter" and _is_undeclared(plugin):
+    if point == "filter" and is_undeclared_filter(plugin):
         return False
     return not (signs_retries(plugin) or (point in ("preFilter", "filter") and getattr(plugin, "node_local", False)))
 
@@ -74,7 +74,9 @@ class RetrySigner:
     def __init__(self, framework: Framework) -> None:
         self._framework = framework
         self._signing: Memo[Hashable, tuple[Any, ...] | None] = Memo()
-        undeclared = [(order, plugin.name) for order, plugin in framework.deciding.filters if _is_undeclared(plugin)]
+        undeclared = [
+            (order, plugin.name) for order, plugin in framework.deciding.filters if is_undeclared_filter(plugin)
+        ]
         self.undeclared = frozenset(name for _, name in undeclared)
         self._first_undeclared = min((order for order, _ in undeclared), default=None)
         judging = [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]

@@ -34,6 +34,7 @@ from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, submitter_table
 from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
+from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
 from ksched.runs.unobserved import message_observers, omit_refreshes
 from ksched.sim.event_log import logged_kernel
@@ -81,7 +82,7 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
                     simulation = Simulation(spec, progress, kernel, setup=setup, direct=not_direct is None)
                     if not_direct is not None and observer is None:
                         omit_refreshes(simulation.cluster)
-                    output = _complete(simulation, profile_plugins)
+                    output = _complete(simulation, profile_plugins, observer)
                     del simulation  # before the collection
             except NeedsFullModel as error:
                 if not_direct is None:
@@ -134,7 +135,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
     )
 
 
-def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
+def _complete(simulation: Simulation, profile_plugins: bool, observer: str | None) -> RunOutput:
     pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
     for meter in meters:
@@ -149,6 +150,8 @@ def _complete(simulation: Simulation, profile_plugins: bool) -> RunOutput:
     with ignoring_division_by_zero, noting_unknown_names() as unknown, watching_plugins(simulation.plugins()) as watch:
         simulation.run()
     warnings = simulation.warnings(unknown.values())
+    if not meters:
+        warnings += slowness_warnings(simulation.cluster, simulation.pods, observer)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     output = simulation.output(timing, close=True)
     output = replace(output, notes=(*output.notes, *simulation.copy.changes()))

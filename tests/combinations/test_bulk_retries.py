@@ -14,7 +14,7 @@ import pytest
 import ksched
 from ksched import Framework
 from ksched.cluster.scheduler import bulk_retries
-from ksched.runs import drivers
+from ksched.runs import drivers, simulation
 from ksched.runs.recording import decision_log
 from ksched.runs.recording.failure_log import FailureLog
 from ksched.runs.simulation import Simulation
@@ -22,10 +22,21 @@ from tests.unit.experiments.small import S, make_trace, run_one
 
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
 
-PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "scheduler_latency", "topology"}
+PER_ATTEMPT = {"queue_order", "fairness", "backfill", "batches", "kueue", "reclaim", "topology"}
 PER_ATTEMPT |= {"topology_policy"}
 PER_ATTEMPT |= {"kueue_manifests", "kueue_flavors", "kueue_topology", "coscheduling_sort"}
 """Features and groups under which every attempt is made individually."""
+
+HESITANT = """
+class Hesitant:
+    name = "Hesitant"
+    calls = 0
+
+    def filter(self, cycle, pod, nodes):
+        self.calls += 1
+        return (nodes.free("cpu") >= 3000) | (self.calls % 3 > 0)
+"""
+"""An undeclared filter with state, whose results show any call too many or too few."""
 
 
 def backlogged(seed, features=None):
@@ -45,6 +56,9 @@ def backlogged(seed, features=None):
         scenario.replay["decisions"] = "none"
     if not scenario.has("gang_scheduling") and rng.random() < 0.3:
         scenario.configure(kubernetes=rng.choice(["1.30", "1.32"]))
+    if seed % 5 == 1:
+        scenario.files["hesitant.py"] = HESITANT
+        scenario.policy["filter"] = [*scenario.policy.get("filter", []), "hesitant.py:Hesitant"]
     return scenario
 
 
@@ -58,7 +72,7 @@ def compare(scenario, folder):
         return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
 
     with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
-        with patch.object(Simulation, "retry_in_bulk", list_nothing):
+        with patch.object(Simulation, "retry_in_bulk", list_nothing), patch.object(simulation, "omit_refreshes"):
             _, expected = run("single")
         with (
             patch.object(bulk_retries, "_BATCH", 7),
@@ -70,7 +84,7 @@ def compare(scenario, folder):
     return sum(len(call.args[2]) for call in batches.call_args_list), result
 
 
-def list_nothing(simulation):
+def list_nothing(self):
     return []
 
 

@@ -29,6 +29,8 @@ class RetryTracker:
     def __init__(self) -> None:
         self.version = 0
         """Incremented for each cluster event that the scheduler receives."""
+        self.single_retries = 0
+        """The failed attempts, other than first ones, that were not made in bulk."""
         self._counted_in = -1
         """The version at the latest failure."""
 
@@ -38,6 +40,7 @@ class RetryTracker:
         ``contended``: capacity was reserved for pods that are nominated or held by Permit.
         """
         cycle, queued, self._counted_in = attempt.cycle, attempt.queued, self.version
+        self.single_retries += queued.attempts > 1
         if queued.failed_in != self.version:
             queued.failed_in, queued.unchanged_since = self.version, queued.attempts
         queued.transient = attempt.posted or cycle.retry_at is not None or _depends_on_time(attempt, plugins)

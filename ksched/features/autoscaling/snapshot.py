@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
+import numpy as np
+
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.framework_objects import start_informers
 from ksched.cluster.controllers.apps.daemon_pods import is_updated, unpinned_pod
@@ -19,7 +21,8 @@ from ksched.framework.cache import SchedulerCache, node_table
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
-from ksched.objects import default
+from ksched.framework.protocols import is_shipped
+from ksched.objects import DeviceClass, default
 from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.node import Node
@@ -29,7 +32,8 @@ from ksched.objects.gpu import device_indices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
 from ksched.objects.wellknown import FINISHED, MIRROR_POD
-from ksched.tables import Memo, NodeTable, PodView
+from ksched.tables import Memo, NodeTable, NodeView, PodView, SpecInfo
+from ksched.tables.arrays import BoolArray, Int64Array
 
 
 class Trials:
@@ -43,12 +47,27 @@ class Trials:
             for profile in configuration.profiles
         }
         self._undo: list[Callable[[], object]] = []
+        self._required: Memo[SpecInfo, tuple[tuple[str, ...], Int64Array]] = Memo()
+
+    def has_resources(self, pod: PodView) -> BoolArray:
+        """Mark the nodes that have the resources which the pod's filters require. This is far cheaper than they are."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        if pod.info not in self._required:
+            amounts: dict[str, int] = {}
+            for _, plugin in framework.deciding.filters if framework else ():
+                if is_shipped(plugin) and hasattr(plugin, "required_resources"):
+                    amounts |= plugin.required_resources(pod)
+            self._required[pod.info] = tuple(amounts), np.array([*amounts.values()], dtype=np.int64)[:, np.newaxis]
+        resources, required = self._required[pod.info]
+        if not resources or self.objects.version(DeviceClass):  # devices may serve an extended resource
+            return np.ones(self.table.n, dtype=np.bool_)
+        return np.asarray((NodeView(self.table).free_of(resources) >= required).all(axis=0))
 
     @ignoring_division_by_zero
     def fitting(self, pod: PodView) -> list[str]:
         """List the nodes that pass the filters of the pod's profile, in table order."""
         framework, table = self._frameworks.get(pod.scheduler_name), self.table
-        if framework is None or not table.n:
+        if framework is None or not self.has_resources(pod).any():
             return []
         evaluation = framework.evaluation(pod, framework.new_cycle(pod))
         outcome = evaluation.pre_filter()

@@ -98,7 +98,7 @@ class HistoryJobs:
 
     def convert(self, pods: Sequence[ObservedPod]) -> None:
         """Set the record's pods, in the order of their submission, and warn of what is uncertain."""
-        rows = []
+        rows: list[tuple[tuple[float, bool, bool, float], RecordedPod]] = []
         for job in sorted(self._jobs(pods), key=attrgetter("created")):
             for created, attempts in self._replicas(job):
                 number = len(rows)

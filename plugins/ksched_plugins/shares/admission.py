@@ -15,7 +15,7 @@ from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
 from ksched_plugins.shares.flavors import assign_flavors
 from ksched_plugins.shares.kueue_topology import Seat, TopologyAssignments, topology_flavors
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Flavor, Workload
-from ksched_plugins.shares.reclaim import Target, restore, short_of, targets
+from ksched_plugins.shares.reclaim import Target, may_have_victims, restore, short_of, targets
 
 _MAX_PREEMPTIONS = 3
 """Maximum preemptions per job until demand changes.
@@ -163,6 +163,7 @@ class Admission:
 
     def _cycle(self, admitted: list[Workload], preempting: dict[str, list[Target]]) -> bool:
         """Evaluate the head of every queue and return whether anything changed."""
+        self._park_hopeless_heads()
         heads = [self._evaluate(line, one) for line in self._lines.values() if (one := line.first()) is not None]
         goes_on = False
         chosen: dict[str, Target] = {}
@@ -200,6 +201,32 @@ class Admission:
         for reservation in reserved:
             self._reserve(*reservation, -1)
         return goes_on
+
+    def _park_hopeless_heads(self) -> None:
+        """Skip the cycles in which no head can fit or preempt. They only park the heads, so the free quota stays."""
+        if self.topology is not None:
+            return
+        available: dict[tuple[ClusterQueue, str], int] = {}
+        has_victims: dict[tuple[ClusterQueue, int], bool] = {}
+
+        def is_hopeless(queue: ClusterQueue, workload: Workload) -> bool:
+            for resource, amount in workload.requests.items():
+                if (queue, resource) not in available:
+                    available[queue, resource] = queue.available(resource)
+                if amount > available[queue, resource]:
+                    break
+            else:
+                return False
+            if (queue, workload.priority) not in has_victims:
+                has_victims[queue, workload.priority] = may_have_victims(queue, workload.priority)
+            return not (has_victims[queue, workload.priority] or _has_choice(workload))
+
+        while heads := [(line, head) for line in self._lines.values() if (head := line.first()) is not None]:
+            if not all(is_hopeless(line.queue, head) for line, head in heads):
+                return
+            for line, _ in heads:
+                line.hopeless.add(line.head_shape())
+                line.park()
 
     def _reserve(self, queue: ClusterQueue, quota: Amounts, seats: Sequence[Seat], sign: int) -> None:
         queue.add(quota, sign)
@@ -314,9 +341,12 @@ def _order(workload: Workload) -> tuple[int, int, str]:
     return (-workload.priority, workload.created, workload.name)
 
 
+def _has_choice(workload: Workload) -> bool:
+    return any(len(flavors) > 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors)
+
+
 def _waiting(workload: Workload) -> _Waiting:
-    has_choice = any(len(flavors) > 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors)
-    demand = tuple(workload.pod_sets.items()) if has_choice else frozenset(workload.requests.items())
+    demand = tuple(workload.pod_sets.items()) if _has_choice(workload) else frozenset(workload.requests.items())
     return _Waiting(_order(workload), (workload.priority, demand), workload)
 
 

@@ -50,11 +50,20 @@ def preemptible(
 ) -> list[Workload]:
     """Return the workloads of ``other`` that hold needed resources and that ``queue`` may preempt for ``workload``."""
     policy = queue.within_queue if other is queue else queue.reclaim
+    if policy == "Never":
+        return []
     return [
         one
         for one in other.workloads.values()
         if _satisfies(policy, workload, one) and any(one.requests.get(resource, 0) for resource in needed)
     ]
+
+
+def may_have_victims(queue: ClusterQueue, priority: int) -> bool:
+    """Return whether any workload of this priority in a queue could have a candidate for preemption."""
+    oldest = Workload("", {}, priority, created=-(1 << 63))
+    others = (other for other in queue.in_cohort if other is queue or not other.is_within_nominal(other.usage))
+    return any(preemptible(other, queue, oldest, other.usage) for other in others)
 
 
 def eviction_order(workload: Workload) -> tuple[bool, int, int, str]:

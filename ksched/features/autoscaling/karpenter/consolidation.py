@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from math import inf
 
+import numpy as np
+
 from ksched.cluster.clock import Clock
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
@@ -150,8 +152,11 @@ class Consolidation:
         with self._snapshot.trying():
             for pod in moving:
                 self._snapshot.take_off(pod)
+            targets = set(places).difference(names, self.settling)
+            if self._is_hopeless(candidates, moving, targets):
+                return None
             packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1)
-            packing.place(moving, set(places).difference(names, self.settling))
+            packing.place(moving, targets)
             starting = {machine.name for machine in self._cloud.upcoming()}
             if packing.left or len(packing.claims) > 1 or packing.used & starting:
                 return None
@@ -160,6 +165,15 @@ class Consolidation:
                 return None
         command = Command(names, None if claim is None else claim.groups[0])
         return command if self._scheduler_agrees(command, moving, places) else None
+
+    def _is_hopeless(
+        self, candidates: Sequence[DisruptionCandidate], moving: Sequence[PodView], targets: Collection[str]
+    ) -> bool:
+        """Test whether no machine is cheaper, and a pod is too large for each of the ``targets``."""
+        if min(map(self._cloud.price, self._cloud.groups)) < sum(one.price for one in candidates):
+            return False
+        is_target = np.array([name in targets for name in self._snapshot.table.node_names], dtype=np.bool_)
+        return not all((self._snapshot.has_resources(pod) & is_target).any() for pod in moving)
 
     def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
         """Test whether the scheduler's own choices leave a place for every evicted pod.

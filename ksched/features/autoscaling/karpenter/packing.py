@@ -182,12 +182,11 @@ class Packing:
     def _buy(self, pool: str, pod: PodView, suitable: Collection[str] | None) -> Claim | None:
         """Claim another machine that fits the pod, if the pool's limits allow it."""
         headroom = self._remaining_limits[pool]
-        offers = {group: _offer(self._cloud, group) for group in self._pools[pool]}
+        offers = {group: _offer(self._cloud, group) for group in self._pools[pool] if self._can_be_had(group)}
         groups = [
             group
             for group, offer in offers.items()
             if (suitable is None or group in suitable)
-            and self._can_be_had(group)
             and all(offer.get(name, 0) <= left for name, left in headroom.items())
         ]
         if not groups:

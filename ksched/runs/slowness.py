@@ -1,0 +1,40 @@
+"""Name the cause of a slow run, if the user can change it. It is judged by counts, so that results stay repeatable."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ksched.framework import Framework
+from ksched.framework.decide.cached import is_cached
+from ksched.framework.protocols import POINTS, is_shipped
+from ksched.framework.signing import RETRY_POINTS, RetrySigner, blocks_bulk_retries
+from ksched.runs.builder import AssembledCluster
+
+MANY_RETRIES = 50_000
+"""Single retries from which they take about ten seconds or more."""
+_RETRIES_PER_POD = 5
+"""From this many on, they are most of the run."""
+_DECLARE = "`ksched plugins check` says what to declare"
+
+
+def slowness_warnings(cluster: AssembledCluster, pods: int, observer: str | None) -> tuple[str, ...]:
+    """Return at most one warning for a finished run. ``observer`` is why messages were refreshed, if they were."""
+    retries = sum(scheduler.progress.single_retries for scheduler in cluster.schedulers)
+    if retries < max(MANY_RETRIES, _RETRIES_PER_POD * pods) or not is_cached(cluster.scheduler.config.algorithm):
+        return ()
+    cause = next(_causes(list(cluster.scheduler.frameworks.values()), observer), None)
+    return () if cause is None else (f"the run was slow, as waiting pods were retried one by one: {cause}",)
+
+
+def _causes(frameworks: list[Framework], observer: str | None) -> Iterator[str]:
+    for framework in frameworks:
+        for point in RETRY_POINTS:
+            for enabled in framework.profile.points[point]:
+                plugin = framework.plugins[enabled.plugin.name]
+                if not is_shipped(plugin) and blocks_bulk_retries(plugin, point):
+                    yield f"each attempt calls {plugin.name}.{POINTS[point]}; {_DECLARE}"
+    if observer is not None:
+        yield f"{observer}; do without that unless the question depends on it"
+    for framework in frameworks:
+        for name in sorted(RetrySigner(framework).undeclared):
+            yield f"{name}.filter may answer differently each time; {_DECLARE}"
