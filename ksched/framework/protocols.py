@@ -196,6 +196,9 @@ class PlacePlugin(Protocol):
 class FilterPlugin(Protocol):
     """Rejects those of ``nodes`` (the rows PreFilter left) that cannot run the pod, with reasons. Node state must be
     read from ``nodes``, not from a saved copy.
+
+    As in kube-scheduler, it is not called if the filters before it have rejected every node, unless the plugin also
+    has ``post_filter``. What must happen in every attempt belongs in ``pre_filter``.
     """
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FilterResult: ...

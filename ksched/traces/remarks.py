@@ -7,12 +7,24 @@ from ksched.traces.dependencies import dependency_warnings
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
-from ksched.traces.schema import REPEATED_BY_RUNS, UNKNOWN_RUN, WARNING, ReplayMode
+from ksched.traces.schema import (
+    AUDIT_LOG_SOURCE,
+    JOB_HISTORY_VERSION,
+    RECORDING_SOURCE,
+    REPEATED_BY_RUNS,
+    UNKNOWN_RUN,
+    WARNING,
+    ReplayMode,
+)
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
 KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
 """A marker in the record of a node edit."""
+_HISTORY_OF_PODS = (
+    "ksched 0.5.0 or earlier converted this history, so it lacks gangs and waits in queues, runs replacement pods as "
+    "new work, and replays every node's departure as a crash; convert it again"
+)
 
 
 def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
@@ -42,6 +54,9 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
     reported = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
     reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(REPEATED_BY_RUNS)]
+    is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
+    if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:
+        reported.append(_HISTORY_OF_PODS)
     if not there_at_start(trace).any():
         text = "no node exists when the first pod arrives"
         joining = [change for change in node_changes(trace) if change.action == "join"] if mode == "timestamp" else []

@@ -449,6 +449,11 @@ CLUSTER_WARNING = f"{WARNING}in the imported cluster, "
 UNKNOWN_RUN = "run time unknown: runs until the trace ends"
 REPEATED_BY_RUNS = (POD_FIELD_WARNING, CLUSTER_WARNING)
 
+AUDIT_LOG_SOURCE = "audit log of a Kubernetes api-server"
+RECORDING_SOURCE = "recording of a Kubernetes cluster"
+JOB_HISTORY_VERSION = "2"
+"""The ``importer_version`` from which traces of these sources have jobs, and pods as their attempts."""
+
 ReplayMode = Literal["timestamp", "inflate", "snapshot"]
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 FIGURES, REPLAYS = HERE / "figures.json", HERE / "replays.json"
+FEATURES = HERE / "feature_costs.json"
 DOCS = HERE.parents[1] / "docs"
 PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
 BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
@@ -24,12 +25,8 @@ CONTENDED_ROWS = {
     "busy-more-jobs": "ten times the jobs",
     "busy-more-nodes": "ten times the nodes, and arrivals ten times as fast",
     "busy-more-shapes": "ten times the shapes",
-    "mixed": "such jobs overloading 50 nodes, under the default profile",
-    "mixed-own-policy": "the same with README's policy, which is not `node_local`",
     "burst-1000-none": "burst of 1,000 jobs",
     "burst-10000-none": "ten times the jobs",
-    "burst-1000-all": "burst of 1,000 jobs with every decision stored",
-    "burst-1000-full-model": "the same with `full_model: true`",
     "quickstart": "the quickstart, runs and report",
 }
 IDLE_ROWS = {
@@ -82,6 +79,7 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
     rates = figures["decisions_per_second"]
     return {
         "machine": "{cpu}, one core; Python {python}, numpy {numpy}.\n".format(**figures["machine"]),
+        "features": _features(read(FEATURES)),
         "replays": _replays(read(REPLAYS), CONTENDED_ROWS),
         "idle": _replays(read(REPLAYS), IDLE_ROWS),
         "scenarios": _table(
@@ -95,6 +93,12 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
         )
         + ".\n",
     }
+
+
+def _features(figures: dict[str, Any]) -> str:
+    usual = figures["defaults"]["cpu_s"]
+    rows = ([row["title"], f"{row['cpu_s']:.1f} s", f"{row['cpu_s'] / usual:.1f}"] for row in figures.values())
+    return _table(["replay", "CPU time", "relative"], rows)
 
 
 def _replays(figures: dict[str, Any], rows: dict[str, str]) -> str:

@@ -25,13 +25,6 @@ import page
 
 ROOT = Path(__file__).resolve().parents[2]
 CONTENDED_NODES = 46
-BUSY_FIRST = """
-class BusyFirst:
-    name = "BusyFirst"
-
-    def score(self, cycle, pod, nodes):
-        return 100 * (nodes.free("cpu") < nodes.allocatable("cpu"))
-"""
 SHORTEST = """
 import numpy as np
 
@@ -55,9 +48,6 @@ class Workload(NamedTuple):
 WORKLOADS = {
     **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
     **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
-    "burst-1000-full-model": Workload("burst-1000", "all", cluster={"full_model": True}),
-    "mixed": Workload("mixed-4000-50"),
-    "mixed-own-policy": Workload("mixed-4000-50", policy={"score": {"busy_first.py:BusyFirst": 1}}),
     "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
     "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
@@ -96,16 +86,6 @@ def burst(jobs: int) -> tuple[pd.DataFrame, pd.DataFrame]:
     return table, pd.DataFrame({"name": [f"n{i}" for i in range(10)], "cpus": 16, "memory_gib": 64})
 
 
-def mixed(jobs: int, nodes: int) -> tuple[pd.DataFrame, pd.DataFrame]:
-    """Return jobs of 288 shapes and nodes of four kinds. The jobs overload 50 nodes."""
-    random, rows = np.random.default_rng(1), np.arange(nodes)
-    table = pd.DataFrame({"job": range(jobs), "submit": random.exponential(3.3, jobs).cumsum().round(3)})
-    table["cpu"], table["mem_gb"] = random.choice([0.5, 1, 2, 3, 4, 6, 8, 12, 16], jobs), random.integers(1, 33, jobs)
-    table["run"] = random.lognormal(6, 1, jobs).round(3)
-    sizes = {"cpu": np.where(rows % 2, 32, 16), "mem_gb": np.where(rows % 3, 64, 128)}
-    return table, pd.DataFrame({"name": [f"n{i:02}" for i in rows], **sizes})
-
-
 def busy(jobs: int, nodes: int, shapes: int) -> tuple[pd.DataFrame, pd.DataFrame]:
     """Return jobs that request about as much as equal nodes can run, so that the queue neither empties nor grows."""
     random = np.random.default_rng(1)
@@ -124,7 +104,7 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
             command(source, folder, "traces", *arguments, "-o", output)
 
     kind, *sizes = name.split("-")
-    if generate := {"burst": burst, "mixed": mixed, "busy": busy}.get(kind):
+    if generate := {"burst": burst, "busy": busy}.get(kind):
         jobs, nodes = generate(*map(int, sizes))
         jobs.to_csv(folder / "jobs.csv", index=False)
         nodes.to_csv(folder / "nodes.csv", index=False)
@@ -184,7 +164,6 @@ def main() -> None:
             subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
         for source in filter(None, (baseline, ROOT)):
             subprocess.run([sys.executable, "-m", "compileall", "-q", "ksched", "plugins"], cwd=source, check=True)
-        (folder / "busy_first.py").write_text(BUSY_FIRST)
         (folder / "shortest.py").write_text(SHORTEST)
         for name in options.only:
             figures = measure(name, baseline, folder)

@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.traces.remarks import remarks
 from tests.released.imported_traces import placements
 
 FOLDER = Path(__file__).parent / "0.5.0" / "imported"
@@ -25,6 +26,10 @@ def test_a_stored_recording_is_imported_and_replayed_as_it_was(tmp_path):
     # The pods of a Job now arrive together, and not milliseconds apart.
     assert now.pods["t_submit"].to_pylist() == pytest.approx(then.pods["t_submit"].to_pylist(), abs=100_000)
     assert any("0.5.0 began this recording" in note for note in now.notes)
+    assert [any("convert it again" in text for text in remarks(one, "timestamp")) for one in (then, now)] == [
+        True,
+        False,
+    ]
     assert any("gap" in note for note in now.notes)
     ksched.traces.write_trace(now, tmp_path / "recording")
     replayed = placements(tmp_path / "recording", tmp_path)

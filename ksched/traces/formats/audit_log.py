@@ -39,6 +39,7 @@ from ksched.traces.kubernetes.log_lines import (
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
 from ksched.traces.kubernetes.states import END_STATES
+from ksched.traces.schema import AUDIT_LOG_SOURCE
 from ksched.traces.trace import Trace
 
 CHANGES = ("create", "update", "patch", "delete", "deletecollection")
@@ -98,7 +99,7 @@ def _read(found: Path, variant: str, initial: Path | None = None) -> Trace:
             "short; convert it with --initial and a file from `ksched snapshot`",
         )
     sources = provenance(__name__, *files, *filter(None, [initial]))
-    return history.trace(variant, {"source": "audit log of a Kubernetes api-server", **sources})
+    return history.trace(variant, {"source": AUDIT_LOG_SOURCE, **sources})
 
 
 def _is_log(path: Path, initial: Path | None) -> bool:

@@ -25,6 +25,7 @@ from ksched.traces.kubernetes.log_lines import TORN, is_torn, numbered_lines, re
 from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import dated
+from ksched.traces.schema import RECORDING_SOURCE
 from ksched.traces.trace import Trace
 
 VERSION = "ksched.dev/recording/v1"
@@ -72,7 +73,7 @@ def _read(path: Path, variant: str) -> Trace:
         raise InputError("holds no Pods", where=str(path), hint=f"record for longer: ksched record -o {path}")
     if gaps:
         history.record.warn("recording-gaps", _gap_warning(gaps), count=len(gaps))
-    return history.trace(variant, {"source": "recording of a Kubernetes cluster", **provenance(__name__, path)})
+    return history.trace(variant, {"source": RECORDING_SOURCE, **provenance(__name__, path)})
 
 
 def _take(history: History, time: float, line: Mapping[str, Any], caught_up: float) -> None:

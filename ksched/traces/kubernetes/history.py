@@ -34,6 +34,7 @@ from ksched.traces.kubernetes.states import (
     requests_of,
 )
 from ksched.traces.kubernetes.submissions import Links, Submissions
+from ksched.traces.schema import JOB_HISTORY_VERSION
 from ksched.traces.trace import Trace
 
 Manifest = Mapping[str, Any]
@@ -178,7 +179,7 @@ class History:
             self.record.warn("missing-nodes", text, count=len(names), names=names)
         HistoryJobs(self.record, self.submissions, self.begin).convert(self._all)
         self._forget_objects()
-        facts = {**manifest, "drops": dict(self.drops)}
+        facts = {**manifest, "drops": dict(self.drops), "importer_version": JOB_HISTORY_VERSION}
         return self.record.trace(nodes, name=name, manifest=facts, node_events=events, end=self.end)
 
     def _forget_objects(self) -> None:

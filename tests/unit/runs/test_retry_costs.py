@@ -1,0 +1,127 @@
+"""What a retry of a pod that still cannot fit may call and write. `algorithm: plain` takes no such shortcut."""
+
+from unittest.mock import patch
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched import Framework
+from ksched.cluster.controllers.jobs.job import JobController
+from ksched.cluster.scheduler import shortages
+from ksched.cluster.scheduler.api_port import ApiServerPort
+from ksched.framework import Status
+from ksched.runs import drivers, slowness
+
+JOBS = 40
+PLAIN = {"scheduler": {"algorithm": "plain"}}
+CRASH = {"faults": {"schedule": [{"at": "2m", "for": "1m", "node_crash": {"node": "a"}}]}}
+
+
+def replay(policy=None, **cluster):
+    """Replay a burst. One node is too small for some jobs, and one has a taint."""
+    random = np.random.default_rng(1)
+    jobs = pd.DataFrame({"job": range(JOBS), "submit": range(JOBS), "run": random.integers(30, 200, JOBS)})
+    jobs = jobs.assign(cpu=random.integers(1, 6, JOBS), mem_gb=random.integers(1, 6, JOBS))
+    nodes = pd.DataFrame(
+        {"name": list("abcd"), "cpu": [8, 8, 3, 8], "mem_gb": 8, "taints": ["", "", "", "x:NoSchedule"]}
+    )
+    with patch.object(drivers, "SAMPLES", 20):
+        return ksched.evaluate({"p": policy or {}}, jobs, nodes=nodes, cluster=cluster, jobs=1, progress=False)
+
+
+def counting(cls, method):
+    return patch.object(cls, method, autospec=True, side_effect=getattr(cls, method))
+
+
+def assert_same(first, second, *more):
+    for name in ("pods", "decisions", "events", *more):
+        tables = (result.table(name).drop(columns="run_id", errors="ignore") for result in (first, second))
+        assert len({table.to_json() for table in tables}) == 1, name
+
+
+class EveryThirdCall:
+    name = "EveryThirdCall"
+    calls = 0
+
+    def filter(self, cycle, pod, nodes):
+        assert (nodes.free("cpu")[:3] >= pod.request("cpu")).any()
+        self.calls += 1
+        return np.full(len(nodes), self.calls % 3 > 0)
+
+
+class WithPreFilter:
+    name = "WithPreFilter"
+
+    def pre_filter(self, cycle, pod):
+        cycle.record(attempt=cycle.attempt)
+
+
+class WithPostFilter:
+    name = "WithPostFilter"
+
+    def filter(self, cycle, pod, nodes):
+        cycle.state["seen"] = len(nodes)
+
+    def post_filter(self, cycle, pod, helper):
+        cycle.record(seen=cycle.state["seen"])
+        return Status.unschedulable()
+
+
+class ReadsMessages:
+    name = "ReadsMessages"
+
+    def score(self, cycle, pod, nodes):
+        cycle.record(message="".join(condition.message or "" for condition in pod.pod.status.conditions))
+        return np.zeros(len(nodes), dtype=int)
+
+
+@pytest.mark.parametrize("policy", [None, EveryThirdCall])
+def test_rejections_are_recorded_without_an_evaluation_for_each(policy):
+    with counting(Framework, "schedule") as cycles, counting(Framework, "rejection") as probes:
+        result = replay(policy)
+    assert cycles.call_count + probes.call_count < len(result.table("decisions")) / 3
+    assert_same(result, replay(policy, **PLAIN))
+
+
+@pytest.mark.slow
+def test_kinds_can_be_forgotten_at_any_time():
+    with patch.object(shortages, "_SPARE_COLUMNS", -JOBS), patch.object(shortages, "_MOST_COMPARISONS", 1):
+        assert_same(replay(), replay(**PLAIN))
+
+
+@pytest.mark.parametrize(("policy", "successes"), [(WithPreFilter, JOBS), (WithPostFilter, 0)])
+def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes):
+    with patch.object(slowness, "MANY_RETRIES", 100), pytest.warns(UserWarning, match=f"slow.*calls {policy.name}"):
+        result = replay(policy)
+    assert len(result.table("plugin_values")) == len(result.table("decisions")) - JOBS + successes
+
+
+@pytest.mark.slow
+def test_unobserved_messages_are_written_once_but_count_as_load():
+    with counting(ApiServerPort, "report_unschedulable") as writes:
+        result = replay(**CRASH)
+    assert writes.call_count <= len(result.table("pods"))
+    assert_same(result, replay(**CRASH, **PLAIN), "control_plane")
+
+
+@pytest.mark.slow
+def test_a_plugin_reads_current_messages():
+    result = replay(ReadsMessages)
+    assert result.table("plugin_values")["message"].nunique() > 3
+    assert_same(result, replay(ReadsMessages, **PLAIN), "plugin_values")
+
+
+@pytest.mark.slow
+def test_observable_writes_stay_without_a_cycle_and_a_sync_each():
+    with (
+        counting(Framework, "schedule") as cycles,
+        counting(JobController, "sync") as syncs,
+        counting(JobController, "_reconcile") as reconciliations,
+    ):
+        result = replay(preset="realistic")
+    assert cycles.call_count < len(result.table("decisions")) / 3
+    assert syncs.call_count - reconciliations.call_count > 5 * JOBS
+    with patch("ksched.cluster.controllers.jobs.job._wait_as_before", return_value=False):
+        assert_same(result, replay(preset="realistic", **PLAIN), "control_plane")
