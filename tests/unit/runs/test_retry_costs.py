@@ -93,8 +93,9 @@ def test_kinds_can_be_forgotten_at_any_time():
 
 @pytest.mark.parametrize(("policy", "successes"), [(WithPreFilter, JOBS), (WithPostFilter, 0)])
 def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes):
-    with patch.object(slowness, "MANY_RETRIES", 100), pytest.warns(UserWarning, match=f"slow.*calls {policy.name}"):
+    with patch.object(slowness, "MANY_RETRIES", 100):
         result = replay(policy)
+    assert sum(f"each attempt calls {policy.name}" in text for text in result.results.finished[0].warnings) == 1
     assert len(result.table("plugin_values")) == len(result.table("decisions")) - JOBS + successes
 
 
