@@ -91,11 +91,12 @@ def test_kinds_can_be_forgotten_at_any_time():
         assert_same(replay(), replay(**PLAIN))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "successes"), [(WithPreFilter, JOBS), (WithPostFilter, 0)])
 def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes):
     with patch.object(slowness, "MANY_RETRIES", 100):
         result = replay(policy)
-    assert sum(f"each attempt calls {policy.name}" in text for text in result.results.finished[0].warnings) == 1
+    assert " ".join(str(result).split()).count(f"each attempt calls {policy.name}") == 1
     assert len(result.table("plugin_values")) == len(result.table("decisions")) - JOBS + successes
 
 
