@@ -87,7 +87,8 @@ def attempts_of(trace):
 
 
 def warned(trace):
-    return {warning.kind: warning.names for warning in trace.manifest.warnings}
+    """Return the names in each warning, but for the one that these logs lack Kueue's configuration."""
+    return {warning.kind: warning.names for warning in trace.manifest.warnings if warning.kind != "missing-kind"}
 
 
 def replay(trace, cpu=None, **options):
