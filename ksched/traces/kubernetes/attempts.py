@@ -156,5 +156,7 @@ def attempts_of(replica: Replica) -> list[RecordedPod]:
         row.attempt = len(attempts)
         attempts.append(row)
         submit = row.end or submit
+        if pod is not replica[-1]:  # a replacement may already wait while this pod terminates
+            submit = min(submit, replica[position + 1].row.submit)
         start = None
     return attempts
