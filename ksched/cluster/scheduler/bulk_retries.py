@@ -316,7 +316,7 @@ class BulkRetries:
         changed = (members.reported[slots] != messages).nonzero()[0]
         if len(changed):
             if self._messages.on_omitted is None:
-                return changed.item(0)
+                return int(changed[0])
             self._messages.on_omitted(members.pods[slots.item(0)].pod.pod, len(changed))
             members.reported[slots] = messages
         return len(slots)

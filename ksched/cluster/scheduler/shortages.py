@@ -103,7 +103,7 @@ class Shortages:
 
     def _free_on(self, nodes: Any) -> Int64Array:
         """Return the free amounts, [node, resource]. An overcommitted node still has room for a request of zero."""
-        free = self._table.allocatable.T[nodes] - self._table.requested.T[nodes]
+        free: Int64Array = self._table.allocatable.T[nodes] - self._table.requested.T[nodes]
         return np.maximum(free.take(self._resources, -1), 0)
 
     def _update_nodes(self, nodes: Any) -> None:
