@@ -9,11 +9,11 @@ from ksched.experiments.file import SEED
 from ksched.experiments.of_trace import TraceStudy
 from ksched.experiments.plan import Plan
 from ksched.experiments.policy_names import DEFAULT
+from ksched.experiments.recorded_queues import KUEUE
 from ksched.experiments.sweep import Sweep
 from ksched.report.analysis.diagnosis import WorkloadProfile, workload_profile
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import whole_replay
-from ksched.report.metrics.registry import all_metrics
 
 _BUSY = 0.8
 """The offered load that the suggested ``--load`` gives."""
@@ -47,8 +47,7 @@ def read_pilot(pilot: Sweep, study: TraceStudy) -> PilotFinding:
     run_ids = {spec.run_id for spec in pilot.plan.selected}
     runs = {run.axes["policy"]: run for run in pilot.results.finished if run.run_id in run_ids}
     tables = {policy: RunTables(whole_replay(run)) for policy, run in runs.items()}
-    suspensions = all_metrics([])["job_suspensions"]
-    preempts = any(suspensions(tables[policy]).get("", 0) > 0 for policy in pilot.plan.experiment.focus)
+    preempts = any(_suspends(tables[policy]) for policy in pilot.plan.experiment.focus)
     study = replace(study, preempts=preempts)
     if study.autoscales or _has_waits(tables[DEFAULT]):  # node-hours differ without waits too
         return PilotFinding(study)
@@ -58,6 +57,14 @@ def read_pilot(pilot: Sweep, study: TraceStudy) -> PilotFinding:
     if is_resampled and study.draws is None and not any(map(_has_waits, tables.values())):
         return PilotFinding(replace(study, has_waits=False), f"{warning}. The draws are skipped")
     return PilotFinding(study, warning)
+
+
+def _suspends(run: RunTables) -> bool:
+    """Return whether a job policy stopped a job. A history's quotas do so under every policy, and do not count."""
+    events = run.in_window("job_events")
+    if events is None:
+        return False
+    return bool(((events["action"] == "suspend") & (events["plugin"] != KUEUE)).any())
 
 
 def _has_waits(run: RunTables) -> bool:

@@ -145,7 +145,10 @@ class _ExperimentWriter:
             yield "primary: [job_wait_mean, job_wait_p99]"
         if is_cluster(self._trace) and (version := version_of_nodes(cluster_nodes(self._trace))):
             yield f'kubernetes: "{version}"'
-        if study.preempts:
+        if study.preempts and self._queues:
+            yield "# Preempted jobs start again under every policy, as they do under Kueue."
+            yield "cluster: {on_preemption: restart}"
+        elif study.preempts:
             yield "# Preempted jobs keep their work under every policy. Unequal rules would give no verdict."
             yield "cluster: {on_preemption: resume}"
         yield from ("", "axes:", "  policy:")

@@ -11,6 +11,7 @@ from ksched.errors import InputError
 from ksched.framework.configure import configuration, registry
 from ksched.objects.machinery.base import camel
 from ksched.runs.run_spec import SchedulerSource
+from ksched.traces.kubernetes.queue_configuration import HANDOVER
 from ksched.traces.kubernetes.reduction import Json, at
 
 KUEUE = "Kueue"
@@ -44,7 +45,7 @@ def _with_queues(profile: Json, source: SchedulerSource, manifests: Sequence[Jso
     )
     given = {camel(key): value for key, value in (own.get("args") or {}).items()}
     others = [entry for entry in entries if entry is not own]
-    completed = {**own, "args": _recorded_args(given, manifests) | given}
+    completed = {**own, "args": _recorded_args(given, manifests) | _handover(manifests) | given}
     return {**profile, "plugins": plugins, "pluginConfig": [*others, completed]}
 
 
@@ -82,6 +83,14 @@ def _recorded_args(given: Json, manifests: Sequence[Json]) -> Json:
     if any(at(manifest, "status.fairSharing") is not None for manifest in manifests):
         args["fairSharing"] = {}
     return args
+
+
+def _handover(manifests: Sequence[Json]) -> Json:
+    """Return the cluster's delay as an argument. It also applies to other queues, or they would gain by it."""
+    for manifest in manifests:
+        if seconds := (at(manifest, "metadata.annotations") or {}).get(HANDOVER):
+            return {"handoverSeconds": float(seconds)}
+    return {}
 
 
 def quota_policy(text: str) -> Json:

@@ -15,7 +15,9 @@ from ksched.traces import write_trace
 from ksched.traces.formats.kubectl import read_dump
 from ksched.traces.kubernetes.cluster_record import ClusterRecord
 from ksched.traces.kubernetes.dump_files import DumpFiles
+from ksched.traces.kubernetes.queue_configuration import QueueUse
 from ksched.traces.kubernetes.recorded import recorded_queues
+from tests.clusters.record_kueue import planned_jobs
 from tests.clusters.test_allowed_fields import snapshot
 from tests.clusters.test_dump_files import printed
 
@@ -76,6 +78,7 @@ def waits(trace, policy="default"):
         ("default", ONE_BY_ONE),
         ("Kueue", ONE_BY_ONE),
         ("fcfs+MostAllocated", ONE_BY_ONE),
+        ({"args": {"Kueue": {"handoverSeconds": 2}}}, [0, 102, 204, 306]),
         ({"disable": ["Kueue"]}, AT_ONCE),
         ({"args": {"Kueue": {"nominalQuotas": {"team": {"cpu": 2}}}}}, IN_PAIRS),
         ({"args": {"Kueue": {"clusterQueues": {"team": quota(2)}}}}, IN_PAIRS),
@@ -141,10 +144,21 @@ def test_a_wrong_quota_is_refused_with_the_choices():
             load_experiment("history", study=TraceStudy(quotas=(text,)))
 
 
+def test_the_baseline_agrees_with_a_recording_of_kueue():
+    trace = ksched.load_trace("recording", data=Path(__file__).parents[2] / "traces/kueue-recording.jsonl.gz")
+    assert not trace.manifest.warnings
+    tables = ksched.start_trace(trace).finish()
+    simulated, recorded = tables["jobs"], tables["recorded"]
+    assert list(simulated["replicas"]) == [job["spec"]["parallelism"] for _, job in planned_jobs()]
+    assert (simulated["state"] == "completed").sum() == recorded["completed"].sum() == 66
+    assert simulated["restarts"].sum() == recorded["restarts"].sum() == 14
+    assert simulated["wait_s"].mean() == pytest.approx(recorded["wait_s"].mean(), rel=0.1)
+
+
 def test_a_snapshot_supplies_the_queues(monkeypatch):
     record = ClusterRecord()
     read_dump(DumpFiles([snapshot([FLAVOR, LOCAL, queue()], Path("cluster.json"), monkeypatch)]), record)
-    objects = record.objects.kueue.replayable({"ml/default": True}, record.warn)
+    objects = record.objects.kueue.replayable(QueueUse({"ml/default": True}), record.warn)
     assert objects == recorded_queues(history(FLAVOR, LOCAL, queue()))
     assert [flavor["metadata"]["name"] for flavor in record.objects.every("ResourceFlavor")] == ["any"]
     assert not record.warnings

@@ -551,6 +551,11 @@ def kueue_topology(s, rng):
 
 
 @feature(0.2, needs="kueue")
+def kueue_handover(s, rng):
+    s.policy["args"]["Kueue"]["handoverSeconds"] = rng.choice([0.5, 2.2])
+
+
+@feature(0.2, needs="kueue")
 def kueue_changed_quotas(s, rng):
     """The queues are written without quota, which ``nominalQuotas`` restores."""
     args = s.policy["args"]["Kueue"]

@@ -19,7 +19,7 @@ In expected output a line ``...`` stands for any number of lines, ``...`` inside
 not count. ``<!-- not run: WHY -->`` right above a block exempts it; it is for what needs a network or minutes.
 The guide to real clusters runs against a real control plane with three nodes, where ``kubectl`` is the administrator.
 The pages under docs/reference/ are made from the code and say how things are written, not what to do: they are not run.
-README.md, the tour and the guide to sizing a cluster run beside the repository's ``experiments`` and ``traces``.
+README.md, the tour and the guides to a cluster's size and history run beside ``experiments`` and ``traces``.
 README.md alone may also hold console blocks without ``$``: commands to copy, which install something or take a
 minute. A picture that a document shows, and a command in it has drawn, is the one that was drawn.
 """
@@ -231,7 +231,7 @@ def test_what_a_document_shows_happens(
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))  # as for a script in that folder
     monkeypatch.setenv("COLUMNS", WIDTH)
-    if document.name in ("README.md", "tour.md", "cluster-capacity.md"):
+    if document.name in ("README.md", "tour.md", "cluster-capacity.md", "cluster-history.md"):
         for shared in ("experiments", "traces"):
             (tmp_path / shared).symlink_to(ROOT / shared)
     names: dict[str, Any] = {"__name__": "document"}

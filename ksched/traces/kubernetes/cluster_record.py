@@ -31,6 +31,7 @@ from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, targ
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
 from ksched.traces.kubernetes.pod_specs import SpecColumns, kubelet_warnings, queue_columns, spec_columns
+from ksched.traces.kubernetes.queue_configuration import QueueUse
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
 from ksched.traces.kubernetes.reduction import (
     CLAIM,
@@ -420,7 +421,7 @@ class _Builder:
         if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
         if end is not None:
-            objects += self._objects.kueue.replayable(_used_queues(jobs), self._record.warn)
+            objects += self._objects.kueue.replayable(QueueUse.of(jobs), self._record.warn)
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
@@ -514,16 +515,6 @@ class _Builder:
         for name in rows[0]:
             nodes = with_column(nodes, name, [row[name] for row in rows])
         return nodes
-
-
-def _used_queues(jobs: pd.DataFrame) -> dict[str, bool]:
-    """Map each LocalQueue that a job names, as ``namespace/name``, to whether any of its jobs has run."""
-    if "labels" not in jobs or "queue" not in jobs:
-        return {}
-    queued = jobs[jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
-    names = queued["tenant"] + "/" + queued["queue"]
-    started = set(names[queued["start"].notna()]) if "start" in jobs else set()
-    return {name: name in started for name in names}
 
 
 def _event_table(events: Sequence[Mapping[str, Any]], trace: Trace) -> pa.Table:

@@ -8,9 +8,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
+
+import pandas as pd
 
 from ksched.common import nouns
+from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.unmodelled import KUEUE_GROUP
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
 
@@ -29,6 +32,41 @@ _HINT = (
     "--initial, or name a file of manifests in the argument 'file' of the plugin Kueue"
 )
 _NAMED = 3
+HANDOVER = "ksched.dev/handover-s"
+"""The annotation of a trace's ClusterQueues that has :attr:`QueueUse.handover_s`."""
+_MIN_HANDOVERS = 10
+_MAX_HANDOVER_S = 5
+"""Jobs that typically start later than this after another's end have waited for something else."""
+
+
+class QueueUse(NamedTuple):
+    """What the jobs of a history show of its queues."""
+
+    has_run: Mapping[str, bool]
+    """For each LocalQueue that a job names, as ``namespace/name``, whether any of its jobs has run."""
+    handover_s: float = 0
+    """The median time from the end of a pod to the start of a job that waited in its queue; 0 if it is unknown."""
+
+    @classmethod
+    def of(cls, jobs: pd.DataFrame) -> QueueUse:
+        """Read a job table with one row for each pod."""
+        if "labels" not in jobs or "queue" not in jobs:
+            return cls({})
+        queued = jobs[jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
+        pods = queued.reindex(columns=["submit", "start", "end"]).astype(float)
+        pods = pods.assign(job=queued["job"], queue=queued["tenant"] + "/" + queued["queue"])
+        started = pods.dropna(subset="start")
+        return cls(dict.fromkeys(pods["queue"], False) | dict.fromkeys(started["queue"], True), _handover_s(started))
+
+
+def _handover_s(pods: pd.DataFrame) -> float:
+    waited = pods[pods["start"] - pods["submit"] > _MAX_HANDOVER_S].sort_values("start").drop_duplicates("job")
+    ends = pods[["queue", "end"]].dropna().sort_values("end")
+    pairs = pd.merge_asof(waited[["queue", "start"]], ends, left_on="start", right_on="end", by="queue")
+    gaps = (pairs["start"] - pairs["end"]).dropna()
+    if len(gaps) < _MIN_HANDOVERS or gaps.median() > _MAX_HANDOVER_S:
+        return 0
+    return round(float(gaps.median()), 1)
 
 
 class _Warn(Protocol):
@@ -67,13 +105,14 @@ class QueueConfiguration:
         """List the objects of a kind, as they were recorded."""
         return list(self._objects.get(kind, {}).values())
 
-    def replayable(self, used: Mapping[str, bool], warn: _Warn) -> list[Json]:
+    def replayable(self, use: QueueUse, warn: _Warn) -> list[Json]:
         """List the objects for a trace; none if they would limit no job.
 
         Args:
-            used: For each LocalQueue that a job names, as ``namespace/name``, whether any of its jobs has run.
+            use: What the jobs show.
             warn: Receives what is missing, has changed or is not modelled.
         """
+        used = use.has_run
         objects = _Objects(deepcopy(self._objects), warn)
         text = "LocalQueues or their ClusterQueues are missing, so their jobs wait for no quota"
         if not any(map(objects.has_quota, used)):
@@ -89,6 +128,8 @@ class QueueConfiguration:
         objects.add_missing_flavors()
         if unknown:
             objects.add_unlimited(unknown)
+        if use.handover_s:
+            objects.note_handover(use.handover_s)
         return objects.listed()
 
 
@@ -164,6 +205,10 @@ class _Objects:
         self._put("ClusterQueue", _UNLIMITED, {"resourceGroups": [{"flavors": [flavor]}]})
         for name in local_queues:
             self._put("LocalQueue", name, {"clusterQueue": _UNLIMITED})
+
+    def note_handover(self, seconds: float) -> None:
+        for queue in self._queues.values():
+            queue["metadata"]["annotations"] = {HANDOVER: str(seconds)}
 
     def listed(self) -> list[Json]:
         return [self._objects[kind][name] for kind in sorted(self._objects) for name in sorted(self._objects[kind])]

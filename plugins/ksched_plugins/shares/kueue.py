@@ -14,6 +14,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import on_node, pod_set_of
+from ksched_plugins.shares.handover import Handover
 from ksched_plugins.shares.kueue_job import KueueJob
 from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
@@ -53,6 +54,7 @@ class Kueue:
         self._submissions = Submissions(args, objects, self._queues)
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
+        self._handover = Handover(args.handover_seconds)
         self._jobs: dict[str, KueueJob] = {}
         """By the name of the workload."""
         self._awaits_topology = objects.has_topology
@@ -114,6 +116,8 @@ class Kueue:
                 self._restrict(plan, jobs, row)
             reason = next(filter(None, problems), "waiting for more of its pods")
             reasons[row] = self._reasons.setdefault(reason, len(self._reasons))
+        if (due_s := self._handover.next_due_s(plan.now_s)) is not None:
+            plan.wake_at(due_s)
         while self._submissions.warnings:
             plan.warn(self._submissions.warnings.popitem()[0])
         if self._submissions.topology_request and not plan.has_domains:
@@ -138,9 +142,20 @@ class Kueue:
         rows = dict.fromkeys(jobs.changed.tolist() + (jobs.rows_of(sorted(ids)).tolist() if ids else []))
         awaited = {uid for row in rows if jobs.running[row] for uid in self._pass_on(jobs, row)}
         for uid in [uid for uid in self._gone if uid not in awaited]:
-            if not self._job_of[uid].workload.evicted:
+            job = self._job_of[uid]
+            if job.has_quota and self._handover.delays_release(uid, job.queue, self._now_s):
+                continue
+            if not job.workload.evicted:
                 self._admission.demand_changed()
-            self._leave(self._job_of[uid], uid)
+            self._leave(job, uid)
+        for name in self._handover.due_retries(self._now_s):
+            self._admission.released(self._queues[name])
+            self._changed = True
+
+    def _retry_after(self, job: KueueJob) -> None:
+        """Retry the workloads that could use the quota that a job has released. A preemptor waits for no batch."""
+        if job.workload.evicted or not self._handover.delays_retry(job.queue, self._now_s):
+            self._admission.released(job.queue)
 
     def _pass_on(self, jobs: JobTable, row: int) -> list[str]:
         """Give the quota of a row's stopped pods to their replacements; return the uids of those without one yet."""
@@ -263,6 +278,7 @@ class Kueue:
         del self._job_of[uid], self._of_row[row_id][uid], job.views[uid]
         self._touch(job)
         self._gone.pop(uid, None)
+        self._handover.forget(uid)
         if not self._of_row[row_id]:
             del self._of_row[row_id]
 
@@ -285,7 +301,7 @@ class Kueue:
         self._changed = True
         if job.is_admitted:
             job.queue.release(job.workload)
-            self._admission.released(job.queue)
+            self._retry_after(job)
         else:
             self._admission.remove(job.queue, job.workload)
             del self._open[job.key]
@@ -298,7 +314,7 @@ class Kueue:
         requests = job.workload.resize(pod_set, pods)
         if job.is_admitted:
             job.queue.add(requests, pods)
-            self._admission.released(job.queue)
+            self._retry_after(job)
         else:
             self._admission.remove(job.queue, job.workload)
             if job.size >= job.min_pods:

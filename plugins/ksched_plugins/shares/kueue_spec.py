@@ -211,7 +211,8 @@ class KueueArgs(PluginArgs):
     (BlockUndeclared, Kueue's default) or do not count (IgnoreUndeclared). ``nominalQuotas``: ClusterQueue, or
     ``queue/flavor`` -> resource -> an amount that replaces its nominalQuota; ``gpu`` stands for any vendor's.
     ``localQueueDefaulting``: whether a LocalQueue named default gets the workloads that name no queue. On a cluster's
-    history, the recorded objects are the default ``manifests``."""
+    history, the recorded objects are the default ``manifests``. ``handoverSeconds``: the time from the end of a
+    trace's pod until a waiting workload gets its quota; on a history, the recorded median."""
 
     cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(default_factory=dict)
     file: InputFile = ""
@@ -222,6 +223,7 @@ class KueueArgs(PluginArgs):
     quota_check_strategy: Literal["BlockUndeclared", "IgnoreUndeclared"] = "BlockUndeclared"
     nominal_quotas: dict[str, dict[str, Amount]] = Field(default_factory=dict)
     local_queue_defaulting: bool = True
+    handover_seconds: float = Field(0, ge=0, le=3600)
 
     @model_validator(mode="before")
     @classmethod
