@@ -26,7 +26,7 @@ from ksched.framework.plugin_watch import watching_plugins
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
-from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
+from ksched.runs.direct.omitted import PLUGIN_READS, NeedsFullModel, watching_for_handovers
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
@@ -87,6 +87,8 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
             except NeedsFullModel as error:
                 if not_direct is None:
                     not_direct = str(error)
+                    if not_direct.startswith(PLUGIN_READS):  # it may compare conditions, or use resource versions
+                        observer = observer or not_direct
                 elif observer is None:
                     observer = str(error)
                 else:

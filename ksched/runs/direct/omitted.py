@@ -14,6 +14,8 @@ from ksched.objects.machinery.base import KubeModel, camel, copy_as, values_of
 
 ModelT = TypeVar("ModelT", bound=KubeModel)
 
+PLUGIN_READS = "a plugin reads"
+"""The beginning of the reason for a handover by an omitted field."""
 _KEPT_STATUS = (
     *("phase", "reason", "message", "qos_class", "start_time", "nominated_node_name"),
     *("resource_claim_statuses", "extended_resource_claim_status"),
@@ -71,7 +73,7 @@ def _guarded_class(cls: Any) -> Any:
     prefix, omitted = _OMITTED[cls]
 
     def reporting(what: str) -> property:
-        return property(lambda self: hand_over(f"a plugin reads {what}"))
+        return property(lambda self: hand_over(f"{PLUGIN_READS} {what}"))
 
     def replaced(self: Any, **changes: Any) -> Any:
         return copy_as(derived, self, changes)

@@ -192,7 +192,7 @@ class HistoryJobs:
     def _warn_of_admission(self, job: _Job, name: str) -> None:
         was_admitted = any(submission.was_admitted for submission in job.submissions)
         if not job.pods:
-            if not was_admitted or self._begin <= job.created < math.inf:
+            if math.isfinite(job.created) and (not was_admitted or self._begin <= job.created):
                 self._warned["no-pods"].append(name)
         elif job.submissions and not was_admitted and all(pod.row.start is None for pod in job.pods):
             self._warned["never-admitted"].append(name)

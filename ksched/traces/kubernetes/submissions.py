@@ -154,6 +154,8 @@ class Submissions:
         submission = self.find(manifest)
         if submission is None or (is_creation and submission.reference.uid is None):
             submission = self._add(time, manifest, is_creation)
+        elif math.isinf(submission.created) and (stamp := manifest["metadata"].get("creationTimestamp")):
+            submission.created = seconds(stamp)
         if not submission.was_admitted:  # until then, its user can move it to another queue or resize it
             _read_request(submission, manifest)
         _read_progress(submission, time, manifest)
@@ -297,6 +299,8 @@ def _read_templates(submission: Submission, pod_sets: Sequence[Json]) -> None:
 def _read_progress(submission: Submission, time: float, manifest: Manifest) -> None:
     """Note an admission, its loss, or the end."""
     kind = GroupKind.of(manifest)
+    if kind == JOB and "spec" not in manifest:  # as in a recording of 0.5.0
+        return
     if kind == JOB:
         is_admitted = not at(manifest, "spec.suspend")
     elif kind == KUEUE_WORKLOAD:

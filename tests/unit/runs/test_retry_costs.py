@@ -110,9 +110,9 @@ def test_unobserved_messages_are_written_once_but_count_as_load():
 
 @pytest.mark.slow
 def test_a_plugin_reads_current_messages():
-    result = replay(ReadsMessages)
+    result = replay(ReadsMessages, **CRASH)
     assert result.table("plugin_values")["message"].nunique() > 3
-    assert_same(result, replay(ReadsMessages, **PLAIN), "plugin_values")
+    assert_same(result, replay(ReadsMessages, **CRASH, **PLAIN), "plugin_values")
 
 
 @pytest.mark.slow
