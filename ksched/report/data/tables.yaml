@@ -67,7 +67,7 @@ recorded:
       score: [integer, "Total of the chosen node; null where nothing was scored.", points]
       tied: [integer, "Nodes that shared the best total, the chosen one included.", nodes]
       top: [list, "The best nodes, each with `total` and `scores`: plugin to weighted points."]
-      rejections: [list, "`plugin`, `reason` and number of `nodes` it was the first to reject."]
+      rejections: [list, "`plugin`, `reason` and number of `nodes` it was the first to reject. Nodes that preemption cannot help have entries of their own."]
       nominated_node: [text, "The node nominated by preemption; null: none."]
       victims: [list, "Preemption victims (namespace and name)."]
 
