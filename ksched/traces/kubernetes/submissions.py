@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from ksched.errors import InputError
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.kueue_labels import POD_GROUP_NAME, POD_GROUP_TOTAL, PRIORITY_CLASS, QUEUE_NAME
 from ksched.objects.wellknown import GANG, GANG_MIN, JOB_ANNOTATION, WORKLOAD_ANNOTATION
@@ -156,9 +157,14 @@ class Submissions:
             submission = self._add(time, manifest, is_creation)
         elif math.isinf(submission.created) and (stamp := manifest["metadata"].get("creationTimestamp")):
             submission.created = seconds(stamp)
-        if not submission.was_admitted:  # until then, its user can move it to another queue or resize it
-            _read_request(submission, manifest)
-        _read_progress(submission, time, manifest)
+        try:
+            if not submission.was_admitted:  # until then, its user can move it to another queue or resize it
+                _read_request(submission, manifest)
+            _read_progress(submission, time, manifest)
+        except (AttributeError, TypeError, ValueError):
+            title = f"{submission.reference.kind} {submission.links.namespace}/{submission.reference.name}"
+            expected = "expected whole numbers as counts and priority, and lists of objects as podSets and conditions"
+            raise InputError(f"{title} is malformed: {expected}", hint="correct or remove this line") from None
 
     def delete(self, time: float, manifest: Manifest) -> None:
         """End a submission. Only the kind and metadata of ``manifest`` are read."""

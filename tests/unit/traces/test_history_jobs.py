@@ -6,6 +6,7 @@ from itertools import chain
 import pytest
 
 import ksched
+from ksched.errors import InputError
 from ksched.traces.schema import EndState, WorkloadKind
 from tests.unit.traces.test_history import REPLICA, ZERO, event, node, on, pod, stamp, started, text_of
 
@@ -268,3 +269,8 @@ def test_the_steps_of_a_workflow_arrive_when_they_did(convert):
     trace = convert(*stopped(10, 50, worker("a", 10, flow)), *ran(300, 400, worker("b", 300, flow)))
     assert trace.pods["t_submit"].to_pylist() == [0, 290e6]
     assert jobs_of(trace) == [("ml/flow", 10, None, 2, 1)]
+
+
+def test_a_malformed_workload_is_named(convert):
+    with pytest.raises(InputError, match=r"audit.log:2: .*Workload ml/w10 is malformed"):
+        convert(event(10, "create", workload(None, 10, "two")))
