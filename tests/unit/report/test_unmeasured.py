@@ -166,8 +166,8 @@ def test_a_search_does_not_learn_to_park_the_warm_up(tmp_path):
 def test_a_significant_gain_of_the_measured_jobs_has_no_verdict():
     run = np.random.default_rng(0).integers(80, 120, 48)
     trace = {"path": from_jobs(table(70 * np.arange(48), run), NODE), "replay": REPLAY}
-    trace["replicates"] = {"draws": 12, "warm_up": "600s"}
-    policies = {"fifo": "Fifo", "hold": delay(10**4, before_s=600)}
+    trace["replicates"] = {"draws": 6, "warm_up": "1500s"}
+    policies = {"fifo": "Fifo", "hold": delay(10**4, before_s=1500)}
     comparison = ksched.evaluate(policies, trace, primary=["job_wait_mean"], **QUIET).comparison
     row = comparison.row("hold", comparison.workloads[0], "job_wait_mean")
     assert row["p_holm"] < 0.05 and row["typical"] < 0
