@@ -8,14 +8,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
-from typing import Any, NamedTuple, Protocol
-
-import pandas as pd
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ksched.common import nouns
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.unmodelled import KUEUE_GROUP
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
+
+if TYPE_CHECKING:
+    import pandas as pd
 
 _VERSION = f"{KUEUE_GROUP}/v1beta2"
 """The plugin reads the fields of every version under this one."""
@@ -50,6 +51,7 @@ class QueueUse(NamedTuple):
     @classmethod
     def of(cls, jobs: pd.DataFrame) -> QueueUse:
         """Read a job table with one row for each pod."""
+
         if "labels" not in jobs or "queue" not in jobs:
             return cls({})
         queued = jobs[jobs["labels"].str.contains(QUEUE_NAME, regex=False)]
@@ -60,6 +62,8 @@ class QueueUse(NamedTuple):
 
 
 def _handover_s(pods: pd.DataFrame) -> float:
+    import pandas as pd  # workers import this module, and need no pandas
+
     waited = pods[pods["start"] - pods["submit"] > _MAX_HANDOVER_S].sort_values("start").drop_duplicates("job")
     ends = pods[["queue", "end"]].dropna().sort_values("end")
     pairs = pd.merge_asof(waited[["queue", "start"]], ends, left_on="start", right_on="end", by="queue")
