@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from ksched.objects import Pod
 from ksched.objects.protection import REMOVAL_TAINTS, outlasts_scale_down
+from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import RecordedPod
 from ksched.traces.kubernetes.reduction import Json, picked
 from ksched.traces.nodes import CORDON_TAINT, EVICTION_US, NOT_READY_TAINT
@@ -20,7 +21,7 @@ from ksched.traces.schema import Departure, NodeEventKind
 
 _FAILURE_TAINTS = (
     NOT_READY_TAINT,
-    "node.kubernetes.io/unreachable",
+    UNREACHABLE_TAINT,
     "node.kubernetes.io/out-of-service",
     "node.cloudprovider.kubernetes.io/shutdown",
     "cloud.google.com/impending-node-termination",
