@@ -627,6 +627,11 @@ def is_shipped(plugin: object) -> bool:
     )
 
 
+def is_resource_filter(plugin: object) -> bool:
+    """Return whether a filter is known to reject exactly the nodes that lack its ``required_resources``."""
+    return is_shipped(plugin) and hasattr(plugin, "required_resources")
+
+
 def serves_only_gangs(plugin: object) -> bool:
     """Return whether a plugin's own class declares that its hooks do nothing for a pod that is in no gang."""
     return "only_gangs" in vars(type(plugin))

@@ -59,7 +59,7 @@ def blocking_volumes(pod: Pod) -> list[str]:
 def outlasts_scale_down(pod: Pod, *, is_job: bool, has_controller: bool) -> bool:
     """Return whether a recorded scale-down waits for a pod.
 
-    A service would keep its node for good, so only an annotation counts: the other rules depend on the autoscaler.
+    A service would never free its node, so only an annotation counts: the other rules depend on the autoscaler.
     """
     if protecting_annotation(pod):
         return True

@@ -136,15 +136,20 @@ def _settled_rows(tables: Mapping[str, pa.Table]) -> list[Row]:
 def _selected_by_pods(tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str | None]]:
     for text in tables["templates"]["spec"].to_pylist() if "templates" in tables else ():
         yield from selected_labels(json.loads(text))
-    for obj in tables["objects"].to_pylist() if "objects" in tables else ():
-        if obj["kind"] == "ResourceFlavor":  # Kueue adds its labels to the selectors of the pods that it admits
-            yield from (at(json.loads(obj["manifest"]), "spec.nodeLabels") or {}).items()
+    for text in _manifests(tables, "ResourceFlavor"):  # Kueue adds its labels to the selectors of the pods it admits
+        yield from (at(json.loads(text), "spec.nodeLabels") or {}).items()
 
 
 def _selected_by_volumes(tables: Mapping[str, pa.Table]) -> Iterator[tuple[str, str | None]]:
-    for obj in tables["objects"].to_pylist() if "objects" in tables else ():
-        if obj["kind"] == "PersistentVolume" and '"claimRef"' in obj["manifest"]:
-            yield from selected_labels(json.loads(obj["manifest"]))
+    for text in _manifests(tables, "PersistentVolume"):
+        if '"claimRef"' in text:
+            yield from selected_labels(json.loads(text))
+
+
+def _manifests(tables: Mapping[str, pa.Table], kind: str) -> list[str]:
+    if "objects" not in tables:
+        return []
+    return [obj["manifest"] for obj in tables["objects"].to_pylist() if obj["kind"] == kind]
 
 
 def _own_names(row: Row) -> tuple[str, str]:

@@ -250,7 +250,7 @@ class BulkRetries:
         kinds = members.kind[slots]
         plugins = frozenset[str]().union(*[cohort.plugins for cohort in cohorts])  # none for pod groups
         persists = self._shortages.persisting(kinds, members.kinds.rows)
-        # A probe may make room for new kinds by forgetting these.
+        # Read them first: a probe that adds a kind may reset the shortages.
         fingerprints = self._shortages.fingerprints(kinds) if self._needs_counts else None
         others = (~persists).nonzero()[0]
         rows = self._leading_failures(slots, kinds, others, probes=bool(plugins))

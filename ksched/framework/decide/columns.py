@@ -17,7 +17,7 @@ from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.invoke import Raw, call_plugin, raw_scores
 from ksched.framework.decide.verdicts import Verdicts
-from ksched.framework.protocols import is_shipped
+from ksched.framework.protocols import is_resource_filter
 from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
 from ksched.tables.changes import Rows, rows_where
@@ -224,7 +224,7 @@ class FilterColumn(CachedColumn):
         self.rejects = False
         self._by_shortage: dict[tuple[int, ...], float] = {}
         self._required: Mapping[str, int] = {}
-        if is_shipped(plugin) and hasattr(plugin, "required_resources"):
+        if is_resource_filter(plugin):
             self._required = call_plugin(plugin, "required_resources", pod)
 
     def results_of_few(self, rows: list[int]) -> list[float]:

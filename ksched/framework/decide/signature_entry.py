@@ -26,7 +26,7 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.framework.protocols import is_shipped
+from ksched.framework.protocols import is_resource_filter
 from ksched.tables import ALL_GROUPS, USAGE, NodeTable, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows
@@ -175,7 +175,7 @@ class SignatureEntry(CachedResults):
         With ``alone``, it must be the only one that reads usage.
         """
         plugins = [column.plugin for column in self.columns if column.groups & USAGE]
-        is_known = plugins and is_shipped(plugins[0]) and hasattr(plugins[0], "required_resources")
+        is_known = plugins and is_resource_filter(plugins[0])
         return plugins[0] if is_known and not (alone and len(plugins) > 1) else None
 
     def latest_filter(self, verdicts: Verdicts) -> int:

@@ -50,7 +50,7 @@ class ObservedPod:
 
     @property
     def is_disrupted(self) -> bool:
-        """Whether the cluster said that it stopped the pod before its end."""
+        """Whether the cluster reported that it stopped the pod before its end."""
         return self.row.disruption is not None and self.row.state not in (None, "finished")
 
     @property

@@ -16,6 +16,7 @@ from ksched.objects.protection import REMOVAL_TAINTS, outlasts_scale_down
 from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import RecordedPod
 from ksched.traces.kubernetes.reduction import Json, picked
+from ksched.traces.kubernetes.states import RESOLUTION_S
 from ksched.traces.nodes import CORDON_TAINT, EVICTION_US, NOT_READY_TAINT
 from ksched.traces.schema import Departure, NodeEventKind
 
@@ -29,8 +30,6 @@ _FAILURE_TAINTS = (
 _EVICTED = "EvictionByEvictionAPI"
 _LOST = ("DeletionByTaintManager", "DeletionByPodGC", "TerminationByKubelet")
 _TOLERATION_S = EVICTION_US / 1e6
-_SKEW_S = 2
-"""Pods and nodes are watched separately, and some of their times are whole seconds."""
 _CLEANUP_S = 120
 """The time in which a kubelet that has returned, or the garbage collector, reports the pods that were lost."""
 _DRAIN_S = 600
@@ -69,7 +68,7 @@ class NodeLife:
         self._removals = self._periods(REMOVAL_TAINTS)
         self._cordons = self._periods((CORDON_TAINT, *REMOVAL_TAINTS))
         # A node registers as not ready.
-        self._outages = [period for period in self._periods(_FAILURE_TAINTS) if period.begin > begin + _SKEW_S]
+        self._outages = [period for period in self._periods(_FAILURE_TAINTS) if period.begin > begin + RESOLUTION_S]
 
     def events(self) -> Iterator[Json]:
         """Yield its crashes and drains, as rows of ``node_events`` with a Unix ``time``."""
@@ -125,7 +124,7 @@ class NodeLife:
 
     def _crash_time(self, outage: _Period) -> float | None:
         """Return when the cluster gave up the pods of a node that was not ready; None if it did not."""
-        pods = self._running(outage.begin - _SKEW_S, outage.end)
+        pods = self._running(outage.begin - RESOLUTION_S, outage.end)
         given_up = min(outage.begin + _TOLERATION_S, outage.end)
         if ends := [_end_of(pod) for pod in pods if _is_lost(pod, outage)]:
             # Without a kubelet, a deleted pod remains until the node returns or is deleted.
@@ -142,28 +141,28 @@ class NodeLife:
 
     def _has_orphans(self, cordon: _Period | None) -> bool:
         """Return whether pods were lost because their node was deleted under them."""
-        for pod in self._running(self._end - _SKEW_S, self._end):
+        for pod in self._running(self._end - RESOLUTION_S, self._end):
             if pod.state == "finished" or pod.disruption not in (None, *_LOST):
                 continue
             if cordon is None:
                 return True
             # Autoscalers leave behind the agents that tolerate their taints.
             is_agent = pod.restarts and self._is_by_autoscaler(cordon)
-            if not is_agent and (pod.disruption or _end_of(pod) > self._end + _SKEW_S):
+            if not is_agent and (pod.disruption or _end_of(pod) > self._end + RESOLUTION_S):
                 return True
         return False
 
     def _evicted(self, cordon: _Period) -> list[RecordedPod]:
         """List the pods that were evicted while the node was closed to new ones."""
-        pods = self._running(cordon.begin - _SKEW_S, cordon.end)
-        last = math.inf if cordon.end == self._end else cordon.end + _SKEW_S
+        pods = self._running(cordon.begin - RESOLUTION_S, cordon.end)
+        last = math.inf if cordon.end == self._end else cordon.end + RESOLUTION_S
         ended = [pod for pod in pods if pod.end is not None and pod.end <= last]
         if evicted := [pod for pod in ended if pod.disruption == _EVICTED]:
             return evicted
         # No reason was recorded. Unlike users and rollouts, a drain deletes all pods within a short time.
         emptied = max(map(_end_of, pods), default=math.inf)
         is_prompt = emptied <= cordon.begin + _DRAIN_S or emptied >= cordon.end - _DRAIN_S
-        if not is_prompt or emptied > min(cordon.end, self._observed_until) + _SKEW_S:
+        if not is_prompt or emptied > min(cordon.end, self._observed_until) + RESOLUTION_S:
             return []
         deleted = [pod for pod in ended if pod.state == "killed" and pod.disruption is None]
         return [pod for pod in deleted if _end_of(pod) >= emptied - _DRAIN_S]
@@ -198,7 +197,7 @@ def _is_lost(pod: RecordedPod, outage: _Period) -> bool:
         return False
     if pod.disruption is not None:
         return pod.disruption in _LOST
-    is_overdue = min(pod.end, outage.end) >= outage.begin + _TOLERATION_S - _SKEW_S
+    is_overdue = min(pod.end, outage.end) >= outage.begin + _TOLERATION_S - RESOLUTION_S
     return pod.state == "failed" or (pod.state == "killed" and is_overdue)
 
 

@@ -51,7 +51,6 @@ class QueueUse(NamedTuple):
     @classmethod
     def of(cls, jobs: pd.DataFrame) -> QueueUse:
         """Read a job table with one row for each pod."""
-
         if "labels" not in jobs or "queue" not in jobs:
             return cls({})
         queued = jobs[jobs["labels"].str.contains(QUEUE_NAME, regex=False)]

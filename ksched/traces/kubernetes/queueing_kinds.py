@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-_KUEUE = "kueue.x-k8s.io"
+from ksched.objects.unmodelled import KUEUE_GROUP
 
 
 class GroupKind(NamedTuple):
@@ -28,7 +28,7 @@ class GroupKind(NamedTuple):
 
 
 JOB = GroupKind("batch", "Job")
-KUEUE_WORKLOAD = GroupKind(_KUEUE, "Workload")
+KUEUE_WORKLOAD = GroupKind(KUEUE_GROUP, "Workload")
 POD_GROUPS = tuple(
     GroupKind(group, "PodGroup")
     for group in ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh", "scheduling.run.ai")
@@ -36,7 +36,7 @@ POD_GROUPS = tuple(
 SUBMISSIONS = (JOB, KUEUE_WORKLOAD, *POD_GROUPS)
 """A history follows each of these objects from its creation to its end."""
 KUEUE_CONFIGURATION = tuple(
-    GroupKind(_KUEUE, kind)
+    GroupKind(KUEUE_GROUP, kind)
     for kind in ("ClusterQueue", "LocalQueue", "ResourceFlavor", "WorkloadPriorityClass", "Cohort", "Topology")
 )
 """A trace keeps one state of each of these objects."""

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
-from ksched_plugins.shares.flavors import assign_flavors
+from ksched_plugins.shares.flavors import assign_flavors, has_flavor_choice
 from ksched_plugins.shares.kueue_topology import Seat, TopologyAssignments, topology_flavors
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Flavor, Workload
 from ksched_plugins.shares.reclaim import Target, may_have_victims, restore, short_of, targets
@@ -219,7 +219,7 @@ class Admission:
                 return False
             if (queue, workload.priority) not in has_victims:
                 has_victims[queue, workload.priority] = may_have_victims(queue, workload.priority)
-            return not (has_victims[queue, workload.priority] or _has_choice(workload))
+            return not (has_victims[queue, workload.priority] or has_flavor_choice(workload))
 
         while heads := [(line, head) for line in self._lines.values() if (head := line.first()) is not None]:
             if not all(is_hopeless(line.queue, head) for line, head in heads):
@@ -341,12 +341,8 @@ def _order(workload: Workload) -> tuple[int, int, str]:
     return (-workload.priority, workload.created, workload.name)
 
 
-def _has_choice(workload: Workload) -> bool:
-    return any(len(flavors) > 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors)
-
-
 def _waiting(workload: Workload) -> _Waiting:
-    demand = tuple(workload.pod_sets.items()) if _has_choice(workload) else frozenset(workload.requests.items())
+    demand = tuple(workload.pod_sets.items()) if has_flavor_choice(workload) else frozenset(workload.requests.items())
     return _Waiting(_order(workload), (workload.priority, demand), workload)
 
 

@@ -97,6 +97,11 @@ def on_node(pod_set: PodSet, labels: Mapping[str, str]) -> PodSet:
     return pod_set._replace(flavors=tuple(new or old for new, old in zip(matching, pod_set.flavors, strict=True)))
 
 
+def has_flavor_choice(workload: Workload) -> bool:
+    """Return whether any pods of a workload can use more than one flavor."""
+    return any(len(flavors) > 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors)
+
+
 def assign_flavors(
     queue: ClusterQueue, workload: Workload, find_targets: FindTargets, skipped: Container[Flavor] = ()
 ) -> None:
@@ -105,7 +110,7 @@ def assign_flavors(
     Where no flavor can meet the requests, the first one is chosen. ``skipped`` ones are chosen only where
     there is no other.
     """
-    if all(len(flavors) == 1 for pod_set in workload.pod_sets for flavors in pod_set.flavors):
+    if not has_flavor_choice(workload):
         return
     total: Counter[str] = Counter()
     for pod_set, count in workload.pod_sets.items():
