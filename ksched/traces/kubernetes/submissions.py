@@ -163,7 +163,7 @@ class Submissions:
             _read_progress(submission, time, manifest)
         except (AttributeError, TypeError, ValueError):
             title = f"{submission.reference.kind} {submission.links.namespace}/{submission.reference.name}"
-            expected = "expected whole numbers as counts and priority, and lists of objects as podSets and conditions"
+            expected = "expected counts of 0 or more, an integer priority, and lists as podSets and conditions"
             raise InputError(f"{title} is malformed: {expected}", hint="correct or remove this line") from None
 
     def delete(self, time: float, manifest: Manifest) -> None:
@@ -275,17 +275,24 @@ def _read_request(submission: Submission, manifest: Manifest) -> None:
         if source.lower().endswith("workloadpriorityclass"):
             submission.priority_class = at(spec, "priorityClassRef.name") or spec.get("priorityClassName")
         if pod_sets := spec.get("podSets"):
-            submission.size = sum(int(pod_set.get("count", 1)) for pod_set in pod_sets)
+            submission.size = sum(_count(pod_set.get("count", 1)) for pod_set in pod_sets)
             _read_templates(submission, pod_sets)
     else:
         submission.queue = spec.get("queue")
-        submission.size = int(spec.get("minMember") or at(spec, "schedulingPolicy.gang.minCount") or 1)
+        submission.size = _count(spec.get("minMember") or at(spec, "schedulingPolicy.gang.minCount") or 1)
+
+
+def _count(value: Any) -> int:
+    count = int(value)
+    if count < 0:
+        raise ValueError(value)
+    return count
 
 
 def _parallelism(job: Manifest) -> int:
     """Return how many pods the Job controller runs at a time."""
     parallelism = at(job, "spec.parallelism")
-    parallelism = 1 if parallelism is None else int(parallelism)
+    parallelism = 1 if parallelism is None else _count(parallelism)
     completions = at(job, "spec.completions")
     if completions is None:
         return parallelism
@@ -293,7 +300,7 @@ def _parallelism(job: Manifest) -> int:
 
 
 def _read_templates(submission: Submission, pod_sets: Sequence[Json]) -> None:
-    counts = [int(pod_set.get("count", 1)) for pod_set in pod_sets]
+    counts = [_count(pod_set.get("count", 1)) for pod_set in pod_sets]
     texts = [text for _, text in submission.pod_sets]
     if submission.selectors is None and all(at(pod_set, "template.spec") for pod_set in pod_sets):
         pods = [allowed({**pod_set["template"], "kind": "Pod"}) for pod_set in pod_sets]

@@ -271,6 +271,7 @@ def test_the_steps_of_a_workflow_arrive_when_they_did(convert):
     assert jobs_of(trace) == [("ml/flow", 10, None, 2, 1)]
 
 
-def test_a_malformed_workload_is_named(convert):
+@pytest.mark.parametrize("count", ["two", -3])
+def test_a_malformed_workload_is_named(convert, count):
     with pytest.raises(InputError, match=r"audit.log:2: .*Workload ml/w10 is malformed"):
-        convert(event(10, "create", workload(None, 10, "two")))
+        convert(event(10, "create", workload(None, 10, count)))
