@@ -1,7 +1,7 @@
 """Generators of small random clusters, pods and changes, biased towards edge cases.
 
 Every generator draws from a :class:`Chooser`, so the same code serves :func:`ksched.testing.check_plugin` (seeded, no
-further dependency) and hypothesis (:mod:`ksched.testing.strategies`), which can then shrink what it found.
+further dependency) and hypothesis (``tests/strategies.py``), which can then shrink what it found.
 
 The clusters cover edge cases: nodes without a label or without memory, cordoned and overcommitted ones, two pods of one
 name in different namespaces, devices that are half taken, pods without any request.

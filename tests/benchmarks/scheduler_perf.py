@@ -18,7 +18,7 @@ from ksched.framework.listers import Listers
 from ksched.objects import Pod, default, parse
 from ksched.tables import NodeTable, PodView
 from ksched.tables.factories import make_node, make_pod, node_affinity, term
-from ksched.testing.storage_factories import claim_volume, make_claim, make_csi_node, make_volume
+from tests.storage_factories import claim_volume, make_claim, make_csi_node, make_volume
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 SIZES = (500, 1000, 5000)

@@ -20,7 +20,7 @@ from ksched.contract import clusters
 from ksched.contract.clusters import pod_affinity, spread_constraints
 from ksched.objects import Quantity
 from ksched.objects.gpu import GPU_MILLI
-from ksched.testing.strategies import Drawn
+from tests.strategies import Drawn
 
 pytestmark = pytest.mark.slow
 

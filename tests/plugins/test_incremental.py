@@ -19,7 +19,7 @@ from ksched.framework.kubernetes.version import DEFAULT
 from ksched.framework.protocols import implements
 from ksched.objects import Pod
 from ksched.tables import PodView
-from ksched.testing.strategies import Drawn, choosers, pods, worlds
+from tests.strategies import Drawn, choosers, pods, worlds
 
 EVENTS = 6
 JUDGING = [name for name in registered() if implements(find(name).cls, "filter") or implements(find(name).cls, "score")]

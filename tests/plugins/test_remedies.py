@@ -10,7 +10,9 @@ from ksched.objects import KubeObject, read_manifests
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
-from ksched.testing.storage_factories import (
+from ksched_plugins.gpu.gpu_share import GpuShare, GpuShareArgs
+from ksched_plugins.kubernetes.node_name import NodeName
+from tests.storage_factories import (
     DRIVER,
     claim_volume,
     make_claim,
@@ -18,8 +20,6 @@ from ksched.testing.storage_factories import (
     make_storage_class,
     make_volume,
 )
-from ksched_plugins.gpu.gpu_share import GpuShare, GpuShareArgs
-from ksched_plugins.kubernetes.node_name import NodeName
 from tests.unit.messages import Mentions
 
 NODE = """

@@ -12,9 +12,9 @@ from ksched.contract.clusters import pod_affinity, spread_constraints
 from ksched.contract.probe import Probe
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.testing import make_node, make_pod, node_affinity, term
-from ksched.testing.strategies import Drawn, choosers
 from ksched_plugins.kubernetes.inter_pod_affinity import InterPodAffinity, InterPodAffinityArgs
 from ksched_plugins.kubernetes.pod_topology_spread import PodTopologySpread, PodTopologySpreadArgs
+from tests.strategies import Drawn, choosers
 
 THOROUGH = settings(
     max_examples=150,

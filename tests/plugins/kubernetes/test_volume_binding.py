@@ -18,7 +18,9 @@ from ksched.objects.core.volume_claims import BIND_COMPLETED, SELECTED_NODE
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import Answer, ask, make_node, make_pod
-from ksched.testing.storage_factories import (
+from ksched_plugins.kubernetes.volume_binding import VolumeBinding, VolumeBindingArgs
+from ksched_plugins.kubernetes.volume_matching import Candidates, VolumePool
+from tests.storage_factories import (
     claim_volume,
     make_capacity,
     make_claim,
@@ -27,8 +29,6 @@ from ksched.testing.storage_factories import (
     make_storage_class,
     make_volume,
 )
-from ksched_plugins.kubernetes.volume_binding import VolumeBinding, VolumeBindingArgs
-from ksched_plugins.kubernetes.volume_matching import Candidates, VolumePool
 
 UNRESOLVABLE = "UnschedulableAndUnresolvable"
 UNREACHABLE = "node(s) had volume node affinity conflict"

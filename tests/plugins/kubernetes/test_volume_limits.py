@@ -13,7 +13,10 @@ from ksched.objects import Pod
 from ksched.tables import NodeTable, NodeView, PodView
 from ksched.tables.factories import make_table
 from ksched.testing import ask, make_node, make_pod
-from ksched.testing.storage_factories import (
+from ksched_plugins.kubernetes.attached_volumes import AttachedVolumes
+from ksched_plugins.kubernetes.in_tree_volume_limits import AzureDiskLimits, CinderLimits, EBSLimits, GCEPDLimits
+from ksched_plugins.kubernetes.node_volume_limits import NodeVolumeLimits, limit_key, resolve
+from tests.storage_factories import (
     DRIVER,
     claim_volume,
     make_claim,
@@ -21,9 +24,6 @@ from ksched.testing.storage_factories import (
     make_storage_class,
     make_volume,
 )
-from ksched_plugins.kubernetes.attached_volumes import AttachedVolumes
-from ksched_plugins.kubernetes.in_tree_volume_limits import AzureDiskLimits, CinderLimits, EBSLimits, GCEPDLimits
-from ksched_plugins.kubernetes.node_volume_limits import NodeVolumeLimits, limit_key, resolve
 
 TOO_MANY = ("Unschedulable", ("node(s) exceed max volume count",))
 EBS_KEY = "attachable-volumes-aws-ebs"

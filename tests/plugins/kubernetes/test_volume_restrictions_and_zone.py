@@ -12,9 +12,9 @@ from ksched.framework.listers import Listers
 from ksched.tables import PodView
 from ksched.tables.factories import make_table
 from ksched.testing import Answer, ask, make_node, make_pod
-from ksched.testing.storage_factories import claim_volume, make_claim, make_storage_class, make_volume
 from ksched_plugins.kubernetes.volume_restrictions import VolumeRestrictions
 from ksched_plugins.kubernetes.volume_zone import VolumeZone
+from tests.storage_factories import claim_volume, make_claim, make_storage_class, make_volume
 
 UNRESOLVABLE = "UnschedulableAndUnresolvable"
 ZONE, BETA_ZONE = "topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"

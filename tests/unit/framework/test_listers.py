@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from ksched.framework.listers import Listers
 from ksched.objects.core.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from ksched.objects.core.volume_claims import class_of
-from ksched.testing.storage_factories import make_claim, make_storage_class, make_volume
+from tests.storage_factories import make_claim, make_storage_class, make_volume
 
 
 def test_kinds_namespaces_and_names_are_kept_apart() -> None:

@@ -14,7 +14,7 @@ from ksched.objects import LabelSelector, LabelSelectorMatcher, Pod
 from ksched.tables import Namespaces, NodeTable, NodeView, PodSelector, PodView, TermKind, terms_of
 from ksched.tables import pod_counts as module
 from ksched.tables.factories import make_node, make_pod
-from ksched.testing.strategies import Drawn, choosers
+from tests.strategies import Drawn, choosers
 
 QUICK = settings(
     max_examples=60,

@@ -7,7 +7,7 @@ from hypothesis import HealthCheck, given, settings
 
 from ksched.contract import clusters
 from ksched.tables import NodeTable, PodView
-from ksched.testing.strategies import Drawn, choosers
+from tests.strategies import Drawn, choosers
 
 from .build import images_of, shown
 

@@ -24,7 +24,7 @@ from ksched.framework import (
 from ksched.framework.decide.cached import Algorithm
 from ksched.framework.explain.explain import explain
 from ksched.tables import NodeTable, PodView
-from ksched.testing.strategies import Drawn, choosers
+from tests.strategies import Drawn, choosers
 from tests.unit.framework.build import profile
 
 GIB = 1 << 30

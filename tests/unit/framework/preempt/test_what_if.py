@@ -17,7 +17,7 @@ from ksched.framework.preempt.nominator import Nominator
 from ksched.objects import PodDisruptionBudget, parse
 from ksched.tables import NodeTable, PodView
 from ksched.tables.factories import make_node, make_pod, make_table
-from ksched.testing.strategies import Drawn, choosers
+from tests.strategies import Drawn, choosers
 
 PROFILE = default_configuration("1.30").profiles[0]
 

@@ -10,7 +10,7 @@ from ksched.objects import KubeObject, Pod
 from ksched.objects.core.storage import CSINode, PersistentVolume, PersistentVolumeClaim
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
-from ksched.testing.storage_factories import (
+from tests.storage_factories import (
     DRIVER,
     claim_volume,
     make_claim,
