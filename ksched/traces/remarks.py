@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ksched.common import nouns
 from ksched.traces.dependencies import dependency_warnings
-from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.kubernetes.recorded import is_cluster, never_admitted_pods
 from ksched.traces.nodes import node_changes, there_at_start
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.schema import (
@@ -65,7 +65,10 @@ def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
         reported.append(text)
     if mode == "timestamp":
         reported += dependency_warnings(trace)
-        count = int(cut_off(trace)[0].sum())
+        is_cut_off = cut_off(trace)[0]
+        if any(warning.kind == "never-admitted" for warning in trace.manifest.warnings):
+            is_cut_off = is_cut_off & ~never_admitted_pods(trace)  # that warning says how long they run
+        count = int(is_cut_off.sum())
         if (
             UNKNOWN_RUN in trace.manifest.changes
             and not (valid(trace.pods, "run_us") | valid(trace.pods, "t_end")).any()

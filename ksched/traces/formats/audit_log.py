@@ -38,7 +38,7 @@ from ksched.traces.kubernetes.log_lines import (
 )
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
-from ksched.traces.kubernetes.states import END_STATES
+from ksched.traces.kubernetes.states import END_STATES, check_timestamps
 from ksched.traces.schema import AUDIT_LOG_SOURCE
 from ksched.traces.trace import Trace
 
@@ -141,9 +141,11 @@ def _time_of(line: bytes) -> float | None:
     if is_plain and (match := _TIME.match(line, key + len(_TIME_KEY))):
         return seconds(match[1].decode())
     event = json.loads(line)
-    if not (_is_change(event) or event.get("requestReceivedTimestamp")):
-        return None
-    return seconds(event["requestReceivedTimestamp"] or "missing")
+    if stamp := event.get("requestReceivedTimestamp"):
+        return seconds(stamp)
+    if _is_change(event):
+        raise InputError("the event has no requestReceivedTimestamp", hint="correct or remove this line")
+    return None
 
 
 def _patched(target: Any, patch: Any) -> Any:
@@ -333,7 +335,14 @@ def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
     for found in manifests:
         record.objects.add(found)
     followed = (one for one in manifests if one["kind"] in ("Node", "Pod") or GroupKind.of(one) in SUBMISSIONS)
-    return [one for one in followed if at(one, "status.phase") not in END_STATES]
+    unfinished = [one for one in followed if at(one, "status.phase") not in END_STATES]
+    for manifest in unfinished:
+        try:
+            check_timestamps(manifest)  # later, a line of the log would get the blame
+        except InputError as error:
+            where = f"{path}: {manifest['kind']} {at(manifest, 'metadata.name')}"
+            raise InputError(error.message, where=where, hint=error.hint) from None
+    return unfinished
 
 
 def audit_format(initial: Path | None = None) -> TraceFormat:

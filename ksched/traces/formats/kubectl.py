@@ -54,7 +54,10 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
         warnings.simplefilter("always", ManifestWarning)
         objects = objects_in(dump.documents(), None, also=[HorizontalPodAutoscaler], ignored=KUEUE_CONFIGURATION)
     for manifest in dump.queues:
-        record.objects.add(manifest)
+        try:
+            record.objects.add(manifest)
+        except InputError as error:
+            record.warn("manifest", f"{error.message}; it is left out")
     for warning in caught:
         text = str(warning.message)
         if skipped := getattr(warning.message, "skipped", None):

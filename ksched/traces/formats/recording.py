@@ -35,6 +35,7 @@ _NO_SUBMISSIONS = (
     "ksched 0.5.0 began this recording, so it lacks Kueue's objects, PodGroups, the sizes of Jobs and the causes of "
     "evictions: waits in queues, gangs and jobs that were never admitted may be missing; record a new file"
 )
+_LATEST_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
 reading_line = partial(reading, what="a line of a recording", hint=_HINT)
 
 
@@ -60,11 +61,11 @@ def _read(path: Path, variant: str) -> Trace:
                 assert history is not None
                 history.drops[TORN] += 1
                 continue
-            time = float(line["time"])
+            time = _unix_time(line, "time")
             history = history or History(time, ClusterRecord())
             history.end = max(history.end, time)
             if line["type"] == "GAP":
-                gaps[float(line["since"])] = caught_up = time
+                gaps[_unix_time(line, "since")] = caught_up = time
             elif line["type"] == "HEADER" and not line.get("jobs"):
                 history.record.warn("no-submissions", _NO_SUBMISSIONS)
             elif line["type"] not in ("HEADER", "MARK"):
@@ -74,6 +75,17 @@ def _read(path: Path, variant: str) -> Trace:
     if gaps:
         history.record.warn("recording-gaps", _gap_warning(gaps), count=len(gaps))
     return history.trace(variant, {"source": RECORDING_SOURCE, **provenance(__name__, path)})
+
+
+def _unix_time(line: Mapping[str, Any], key: str) -> float:
+    try:
+        time = float(line[key])
+    except (TypeError, ValueError, OverflowError):
+        time = math.nan
+    if not 0 <= time <= _LATEST_S:
+        hint = "write Unix seconds such as 1769846400.5"
+        raise InputError(f"{key}: {line[key]!r:.60} is not a valid timestamp", hint=hint)
+    return time
 
 
 def _take(history: History, time: float, line: Mapping[str, Any], caught_up: float) -> None:

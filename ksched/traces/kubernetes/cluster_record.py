@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import accumulate
 from typing import Any
 
@@ -32,7 +32,7 @@ from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
 from ksched.traces.kubernetes.pod_specs import SpecColumns, kubelet_warnings, queue_columns, spec_columns
 from ksched.traces.kubernetes.queue_configuration import QueueUse
-from ksched.traces.kubernetes.recorded import KUBERNETES_KIND
+from ksched.traces.kubernetes.recorded import KUBERNETES_KIND, NEVER_ADMITTED
 from ksched.traces.kubernetes.reduction import (
     CLAIM,
     Json,
@@ -62,8 +62,17 @@ _CORRECT = "correct this object, or remove it from the input"
 
 
 def seconds(time: str | None) -> float:
-    """Convert an RFC 3339 time to Unix seconds; NaN for None."""
-    return datetime.fromisoformat(time).timestamp() if time else float("nan")
+    """Convert an RFC 3339 time to Unix seconds; NaN for None. A time without a zone counts as UTC."""
+    if not time:
+        return float("nan")
+    try:
+        moment = datetime.fromisoformat(time)
+    except (TypeError, ValueError):
+        hint = "write an RFC 3339 time such as 2026-01-31T08:00:00Z"
+        raise InputError(f"{time!r:.60} is not a valid timestamp", hint=hint) from None
+    if moment.tzinfo is None:
+        moment = moment.replace(tzinfo=UTC)
+    return moment.timestamp()
 
 
 @dataclass(slots=True)
@@ -130,6 +139,8 @@ class ClusterRecord:
         self.files: Mapping[tuple[str, str, str], str] = {}
         """By kind, namespace and name, the files of nodes and pods. Nodes are in the default namespace."""
         self.device_objects: list[Json] = []
+        self.never_admitted: set[str] = set()
+        """The names of the jobs that a warning reports as never admitted."""
         self._keep_selectors = keep_selectors
         self._specs: dict[str, Json] = {}
 
@@ -493,10 +504,16 @@ class _Builder:
         }
 
     def _workloads(self, workloads: pa.Table) -> pa.Table:
-        kinds = [self._kinds[name] for name in workloads["name"].to_pylist()]
-        texts = zip(workloads["source_meta"].to_pylist(), kinds, strict=True)
-        meta = [canonical({**json.loads(text or "{}"), KUBERNETES_KIND: kind}) for text, (kind, _) in texts]
-        return with_column(with_column(workloads, "kind", [role.value for _, role in kinds]), "source_meta", meta)
+        roles = []
+        texts = []
+        for row in workloads.select(["name", "source_meta"]).to_pylist():
+            kind, role = self._kinds[row["name"]]
+            meta = {**json.loads(row["source_meta"] or "{}"), KUBERNETES_KIND: kind}
+            if row["name"] in self._record.never_admitted:
+                meta[NEVER_ADMITTED] = True
+            roles.append(role.value)
+            texts.append(canonical(meta))
+        return with_column(with_column(workloads, "kind", roles), "source_meta", texts)
 
     def _node_table(self, nodes: pa.Table, specs: Sequence[SpecColumns]) -> pa.Table:
         by_name = {valid_node_name(node.name): node for node, _ in self._nodes}

@@ -30,8 +30,8 @@ from ksched.traces.kubernetes.submissions import Chain, Links, Reference, Submis
 _NAMED = 3
 _SUSPENDED = "Suspended"
 _WARNINGS = {
-    "never-admitted": "{} never got admitted ({}). Their run times are unknown: one that a replay starts runs until it "
-    "was deleted, or else for as long as it had waited",
+    "never-admitted": "{} never got admitted ({}). The run time of such a job is unknown: if a replay starts it, "
+    "it runs until it was deleted, or else for as long as it had waited",
     "no-pods": "{} got no pods in the history ({}), and cannot be replayed",
     "unknown-queue-wait": "the Workloads or PodGroups of {} are missing ({}), so they arrive with their first pods, "
     "without the wait before; record or audit these kinds too",
@@ -196,6 +196,7 @@ class HistoryJobs:
                 self._warned["no-pods"].append(name)
         elif job.submissions and not was_admitted and all(pod.row.start is None for pod in job.pods):
             self._warned["never-admitted"].append(name)
+            self._record.never_admitted.add(name)
         elif not job.submissions and job.quorum is None and job.root.kind in (KUEUE_WORKLOAD.kind, "PodGroup"):
             self._warned["unknown-queue-wait"].append(name)
 

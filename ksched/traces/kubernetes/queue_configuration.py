@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from ksched.common import nouns
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.unmodelled import KUEUE_GROUP
+from ksched.traces.kubernetes.queue_structure import check_structure
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
 
 if TYPE_CHECKING:
@@ -90,6 +91,7 @@ class QueueConfiguration:
         name = at(manifest, "metadata.name") or ""
         if kind == "LocalQueue":
             name = f"{namespace_of(manifest)}/{name}"
+        check_structure(manifest, f"{kind} {name}")
         new = _blank(kind, name) | picked(reduced_object(manifest), ("spec", "value", "status"))
         spec = new["spec"]
         for former in ("cohort", "parent"):  # their names before v1beta2
@@ -117,7 +119,7 @@ class QueueConfiguration:
         """
         used = use.has_run
         objects = _Objects(deepcopy(self._objects), warn)
-        text = "LocalQueues or their ClusterQueues are missing, so their jobs wait for no quota"
+        text = "LocalQueues or their ClusterQueues are missing or empty, so their jobs wait for no quota"
         if not any(map(objects.has_quota, used)):
             objects.warn("missing-kind", text, used, _HINT)
             return []

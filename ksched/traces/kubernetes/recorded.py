@@ -29,6 +29,8 @@ from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
 
 KUBERNETES_KIND = "kubernetes_kind"
 """The key in ``workloads.source_meta`` of the kind that a workload had in its cluster."""
+NEVER_ADMITTED = "never_admitted"
+"""The key there that marks a job which its cluster never admitted."""
 
 
 def is_cluster(trace: Trace) -> bool:
@@ -62,6 +64,13 @@ def bare_workloads(trace: Trace) -> frozenset[int]:
         return frozenset()
     rows = trace.workloads.select(["workload_id", "source_meta"]).drop_null().to_pylist()
     return frozenset(row["workload_id"] for row in rows if json.loads(row["source_meta"]).get(KUBERNETES_KIND) == "Pod")
+
+
+def never_admitted_pods(trace: Trace) -> Array:
+    """Mark the rows of ``pods`` whose job its cluster never admitted."""
+    texts = trace.workloads["source_meta"].to_pylist()
+    is_marked = np.array([NEVER_ADMITTED in json.loads(text or "{}") for text in texts], dtype=np.bool_)
+    return is_marked[workload_rows(trace)]
 
 
 def workload_titles(trace: Trace) -> list[str]:

@@ -60,6 +60,16 @@ def finished_at(pod: Mapping[str, Any]) -> float:
     return max(map(seconds, stamps), default=math.nan)
 
 
+def check_timestamps(manifest: Mapping[str, Any]) -> None:
+    """Raise InputError if a timestamp that a history may read from an object is invalid."""
+    seconds(at(manifest, "metadata.creationTimestamp"))
+    for condition in at(manifest, "status.conditions") or ():
+        seconds(condition.get("lastHeartbeatTime"))
+        seconds(condition.get("lastTransitionTime"))
+    bound_at(manifest)
+    finished_at(manifest)
+
+
 def pod_state(pod: Mapping[str, Any]) -> Json:
     """Reduce a pod to what can change: its node, its requests, its end and its deletion."""
     status = picked(pod.get("status"), ("phase", "startTime"))

@@ -1,0 +1,46 @@
+"""Check the structure of Kueue's objects, before the allow-list silently drops values of the wrong type."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ksched.errors import InputError
+from ksched.objects import Quantity
+
+_QUOTA = {"name": str, "nominalQuota": Quantity, "borrowingLimit": Quantity, "lendingLimit": Quantity}
+_SPEC = {
+    "resourceGroups": [{"flavors": [{"name": str, "resources": [_QUOTA]}]}],
+    **dict.fromkeys(("clusterQueue", "cohort", "cohortName", "parent", "parentName"), str),
+    **dict.fromkeys(("queueingStrategy", "stopPolicy"), str),
+    **dict.fromkeys(("fairSharing", "flavorFungibility", "nodeLabels", "preemption"), dict),
+}
+"""The fields of all kinds, as no two give one name different types. The plugin Kueue checks the values."""
+_TYPE_NAMES = {dict: "a map", list: "a list", str: "a string"}
+
+
+def check_structure(manifest: Mapping[str, Any], title: str) -> None:
+    """Raise InputError if a field of an object's spec has the wrong type. ``title`` names the object."""
+    if problem := next(_problems(manifest.get("spec"), _SPEC, "spec"), None):
+        raise InputError(f"{title} is malformed: {problem}", hint="correct this object, or remove it from the input")
+
+
+def _problems(value: Any, expected: Any, path: str) -> Iterator[str]:
+    """Compare a value with a type, a dict of optional fields, or a list of one such item."""
+    if value is None and not path.endswith("]"):
+        return
+    if expected is Quantity:
+        try:
+            Quantity.parse(str(value))
+        except ValueError:
+            yield f"{path} must be a quantity such as 8 or 16Gi"
+        return
+    expected_type = expected if isinstance(expected, type) else type(expected)
+    if not issubclass(type(value), expected_type):
+        yield f"{path} must be {_TYPE_NAMES[expected_type]}"
+    elif isinstance(expected, dict):
+        for name, field in expected.items():
+            yield from _problems(value.get(name), field, f"{path}.{name}")
+    elif isinstance(expected, list):
+        for index, item in enumerate(value):
+            yield from _problems(item, expected[0], f"{path}[{index}]")
