@@ -27,11 +27,10 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import find_name
 from ksched.report.analysis.work import (
-    DIFFERENT_RULES,
     combined,
     did_all_work,
+    difference_in_rules,
     first_shortfall,
-    preempt_differently,
     rules_by_seed,
     rules_of,
 )
@@ -165,12 +164,12 @@ class Judge:
                 hint="it must complete the jobs that the baseline completes; do not reject or hold a job for ever",
             )
         for workload, other in self._rules.items():
-            if not other.victims and other.splits_gpu_shares is not False:
+            if not other.victims and other.splits_gpu_shares is not False and other.handover_s is None:
                 continue
             own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
-            if preempt_differently(own, other):
-                raise InputError(f"the candidate and the baseline {DIFFERENT_RULES}", where=where)
+            if note := difference_in_rules(own, other):
+                raise InputError(f"the candidate and the baseline {note}", where=where)
             if own.splits_gpu_shares and other.splits_gpu_shares is False:
                 raise InputError(
                     "the candidate can spread a share of a GPU over devices, and the baseline cannot",

@@ -45,10 +45,9 @@ from ksched.report.analysis.primary import (
 )
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.work import (
-    DIFFERENT_RULES,
     Shortfall,
     WorkBySeed,
-    preempt_differently,
+    difference_in_rules,
     rules_by_seed,
     shortfall,
 )
@@ -111,7 +110,7 @@ class Comparison:
 
     A significant ``verdict`` is better or worse, or higher or lower for a descriptive metric. The others are
     undecided, equal (in every pair), untested (too few independent replicates), exploratory (a secondary metric) and
-    incomparable (significant, but the favoured side did less work or preempted under different rules).
+    incomparable (significant, but the favoured side did less work or ran under different rules).
 
     Attributes:
         pairs: The pairs behind ``frame``, one row each.
@@ -551,10 +550,10 @@ def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, b
     policy, workload = family[0]["policy"], family[0]["workload"]
     own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
     gaps = {policy: shortfall(own, base), baseline: shortfall(base, own)}
-    rules_differ = preempt_differently(rules_by_seed(own), rules_by_seed(base))
+    rule_note = difference_in_rules(rules_by_seed(own), rules_by_seed(base))
     for row in family:
-        if rules_differ and row["diff"] != 0:
-            row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], DIFFERENT_RULES]))
+        if rule_note and row["diff"] != 0:
+            row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], rule_note]))
             row["verdict"] = INCOMPARABLE if row["family"] == PRIMARY else row["verdict"]
             continue
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline

@@ -27,6 +27,9 @@ from ksched.report.page.numbers import Scale
 KEY = "on_preemption"
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""
+HANDOVER = "handoverSeconds"
+"""An argument of the plugin Kueue. It models a delay of the cluster, so no policy may gain by its own value."""
+DIFFERENT_HANDOVERS = f"ran under different rules: give them the same {HANDOVER}"
 _SELECTORS = ("kind", "queue", "labels")
 
 
@@ -37,11 +40,13 @@ class Rules(NamedTuple):
         settings: The keys that price a preemption. Runs that differ in them were meant to.
         victims: What became of preempted pods: ``resume``, ``restart`` or both. Empty if the experiment decided it.
         splits_gpu_shares: Whether a share of a GPU could be spread over devices; None if no pod asked for one.
+        handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
     """
 
     settings: str = ""
     victims: frozenset[str] = frozenset()
     splits_gpu_shares: bool | None = None
+    handover_s: float | None = None
 
 
 def rules_of(run: RunTables) -> Rules:
@@ -50,7 +55,8 @@ def rules_of(run: RunTables) -> Rules:
     overheads, checkpoints = cluster.get("job_overheads"), (cluster.get("faults") or {}).get("checkpoints") or ()
     is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
     victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
-    return Rules(json.dumps([overheads, checkpoints], sort_keys=True), victims, _splits_gpu_shares(run))
+    settings = json.dumps([overheads, checkpoints], sort_keys=True)
+    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run))
 
 
 def combined(runs: Iterable[Rules]) -> Rules:
@@ -58,13 +64,29 @@ def combined(runs: Iterable[Rules]) -> Rules:
     merged = Rules()
     for rules in runs:
         splits = merged.splits_gpu_shares if rules.splits_gpu_shares is None else rules.splits_gpu_shares
-        merged = Rules(rules.settings, merged.victims | rules.victims, splits)
+        merged = Rules(rules.settings, merged.victims | rules.victims, splits, rules.handover_s)
     return merged
 
 
 def preempt_differently(a: Rules, b: Rules) -> bool:
     """Test whether both sides preempted, and their victims fared differently under the same settings."""
     return a.settings == b.settings and bool(a.victims and b.victims) and a.victims != b.victims
+
+
+def difference_in_rules(a: Rules, b: Rules) -> str:
+    """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
+    if preempt_differently(a, b):
+        return DIFFERENT_RULES
+    if None not in (a.handover_s, b.handover_s) and a.handover_s != b.handover_s:
+        return DIFFERENT_HANDOVERS
+    return ""
+
+
+def _handover_s(run: RunTables) -> float | None:
+    profiles = (run.run.config.get("policy") or {}).get("profiles") or ()
+    entries = (entry for profile in profiles for entry in profile.get("pluginConfig") or ())
+    values = (entry["args"].get(HANDOVER) for entry in entries)
+    return min((float(value) for value in values if isinstance(value, int | float)), default=None)
 
 
 def _covers_all_jobs(checkpoints: Mapping[str, Any]) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.work import DIFFERENT_RULES
+from ksched.report.analysis.work import DIFFERENT_HANDOVERS, DIFFERENT_RULES
 from ksched.report.page.headlines import cell, headline_columns
 from ksched.report.page.leaders import is_contradicted, whole_row
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
@@ -50,8 +50,9 @@ def qualified(comparison: Comparison, row: Row) -> str:
     text = clause(row) + whole_note(comparison, row)
     if row["comparable"]:
         return text
-    if DIFFERENT_RULES in row["note"]:
-        return f"{text} ({DIFFERENT_RULES})"
+    for note in (DIFFERENT_RULES, DIFFERENT_HANDOVERS):
+        if note in row["note"]:
+            return f"{text} ({note})"
     return f"{text} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
 
 

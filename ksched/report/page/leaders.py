@@ -11,7 +11,7 @@ from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison, change_between
 from ksched.report.page.headlines import Column, cell, column_scale
 from ksched.report.page.terms import clause
-from ksched.report.page.validity import preemption_conflict
+from ksched.report.page.validity import rule_conflict
 from ksched.report.statistics.samples import differences as paired_changes
 
 FEWEST_WORKLOADS = 5
@@ -42,7 +42,7 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
 
     Policies are compared through their paired differences to the baseline, which rest on the same pods. Returns
     None for a metric without a better direction or without pairs, if every policy did less work than another, and if
-    policies preempted under different rules.
+    policies ran under different rules.
     """
     better = comparison.metrics[column.metric].better
     differences = {
@@ -50,7 +50,7 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
         for policy in comparison.policies[1:]
         if (known := _defined(comparison.differences(policy, workload, column.metric, column.part)))
     }
-    if better == "none" or not differences or preemption_conflict(comparison, [workload]):
+    if better == "none" or not differences or rule_conflict(comparison, [workload]):
         return None
     seeds = {seed: 0.0 for known in differences.values() for seed in known}
     differences = {comparison.baseline: seeds, **differences}
@@ -103,7 +103,7 @@ def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison |
             (len(comparison.shortfalls(p, workload)), sign * comparison.mean(p, workload, column.metric, column.part))
             for p in comparison.policies
         ]
-        if not any(math.isnan(value) for _, value in keys) and not preemption_conflict(comparison, [workload]):
+        if not any(math.isnan(value) for _, value in keys) and not rule_conflict(comparison, [workload]):
             complete.append(list(map(sorted(keys).index, keys)))
     if better == "none" or len(complete) < FEWEST_WORKLOADS or len(comparison.policies) < FEWEST_POLICIES:
         return None

@@ -53,7 +53,8 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
     if run.replicate:
         per_replicate = "" if workload in comparison.resampled else f", mean per {run.replicate['kind']}"
         text += ", measured windows" if workload in comparison.continuous else per_replicate
-    text += f": {jobs:,.0f} jobs ({pods:,.0f} pods) on {nodes:,.0f} nodes"
+    text += f": {nouns.count(round(jobs), 'job', ',')} ({nouns.count(round(pods), 'pod', ',')})"
+    text += f" on {nouns.count(round(nodes), 'node', ',')}"
     text += f", submitted over {scale('s', span).value(span)}." if span else "."
     loads = {name: fmean(p.load.get(resource, 0.0) for p in profiles) for resource, name in RESOURCE_NAMES.items()}
     if shares := ", ".join(f"{name} {load:,.0%}" for name, load in loads.items() if load):

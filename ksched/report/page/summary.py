@@ -32,7 +32,7 @@ from ksched.report.page.numbers import Scale, change, has_typical, listed, row_s
 from ksched.report.page.overview import MOST_NAMED, scope
 from ksched.report.page.record_check import mismatch_sentence
 from ksched.report.page.terms import Significance, caveat, clause, is_resampled, name_of, row_name, significance
-from ksched.report.page.validity import cannot_separate, preemption_conflict
+from ksched.report.page.validity import cannot_separate, rule_conflict
 
 Row = Mapping[str, Any]
 _MOST_EXPLAINED = 3
@@ -110,7 +110,7 @@ def finding(comparison: Comparison) -> str:
 
 def main_finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
-    focus = "" if preemption_conflict(comparison) else focus_finding(comparison)
+    focus = "" if rule_conflict(comparison) else focus_finding(comparison)
     for module in () if comparison.declared else features.modules("report"):
         if hasattr(module, "finding") and (own := module.finding(comparison)):
             return f"{focus} {own}".strip()
@@ -201,8 +201,8 @@ def _answer(comparison: Comparison) -> str:
         if _contradictions(comparison):
             return "No difference in the measured jobs."
         return "No difference: every metric is equal under all policies."
-    if conflict := preemption_conflict(comparison):
-        return f"No winner: {conflict}. Set on_preemption."
+    if conflict := rule_conflict(comparison):
+        return f"No winner: {conflict}"
     column = separating_column(comparison)
     if len(comparison.workloads) > 1:
         return _finding_across(comparison, column)

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
 from ksched.report.analysis.primary import leading_metrics
-from ksched.report.analysis.work import KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
+from ksched.report.analysis.work import HANDOVER, KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import is_all_resampled, ordered
@@ -320,7 +320,39 @@ def different_pods(comparison: Comparison) -> list[str]:
     return messages
 
 
-def preemption_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
+def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
+    """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
+    if conflict := _preemption_conflict(comparison, workloads):
+        return f"{conflict}. Set {KEY}."
+    return _handover_conflict(comparison, workloads)
+
+
+def _handover_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
+    for workload in workloads or comparison.workloads:
+        policies: dict[float, list[str]] = {}
+        for policy, rules in _rules(comparison, workload).items():
+            if rules.handover_s is not None:
+                policies.setdefault(rules.handover_s, []).append(policy)
+        if len(policies) > 1:
+            delays = ", but ".join(f"{delay_s:g} s under {listed(names)}" for delay_s, names in policies.items())
+            return f"freed quota reaches a waiting job after {delays}. Give all policies the same {HANDOVER}."
+    return ""
+
+
+def _handover_exemption(comparison: Comparison, workload: str) -> str:
+    """Name the policies that avoid the others' handover by running without Kueue, which may be the question."""
+    delays = {policy: rules.handover_s for policy, rules in _rules(comparison, workload).items()}
+    exempt = [policy for policy in delays if delays[policy] is None and comparison.work.get((policy, workload))]
+    longest_s = max(delay_s or 0.0 for delay_s in delays.values())
+    if not (exempt and longest_s):
+        return ""
+    return (
+        f"Under {listed(exempt)}, jobs also save the {longest_s:g} s that Kueue takes to pass on freed quota: "
+        f"to compare without that delay, give Kueue `{HANDOVER}: 0`."
+    )
+
+
+def _preemption_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say which policies preempted under different rules on these workloads (default: any); empty if none did."""
     for workload in workloads or comparison.workloads:
         rules = _rules(comparison, workload)
@@ -336,9 +368,13 @@ def preemption_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -
 def rule_warnings(comparison: Comparison) -> list[str]:
     """Warn of every rule that was not the same for all policies."""
     found = []
-    if conflict := preemption_conflict(comparison):
+    if conflict := _preemption_conflict(comparison):
         found.append(f"The rules differ: {conflict}. Set `{KEY}: resume` or `{KEY}: restart` in the experiment.")
+    if conflict := _handover_conflict(comparison):
+        found.append(f"The rules differ: {conflict}")
     for workload in comparison.workloads:
+        if exemption := _handover_exemption(comparison, workload):
+            found.append(exemption)
         splits = {policy: rules.splits_gpu_shares for policy, rules in _rules(comparison, workload).items()}
         if {True, False} <= set(splits.values()):
             names = listed([policy for policy in splits if splits[policy]])
