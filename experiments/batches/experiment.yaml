@@ -33,7 +33,7 @@ axes:
       score: {BestFit: 1}
       filter: [GpuShare]
   # The seed breaks ties between equally good nodes, and draws the errors of the estimates.
-  seed: [1, 2, 3]
+  seed: [1]
 
 trace:
   path: ../../traces/quickstart

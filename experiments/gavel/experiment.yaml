@@ -12,10 +12,12 @@ axes:
     aware:
       plugins: [MaxMinFairness]
       args: {MaxMinFairness: {fillBetweenRounds: false}}
+  # A node has four GPUs, and each of the three models has a third of the nodes.
+  nodes: ["9", "3"]
 
 trace:
   name: gavel:max_min_fairness@mixed
-  edit: {nodes: "9"}
+  edit: {nodes: "${nodes}"}
   replay: {mode: timestamp, expand: pods}
 run_time:
   pairs: {file: simulation_throughputs.json, reference: v100}

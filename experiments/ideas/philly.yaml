@@ -16,7 +16,7 @@ axes:
     gang: {filter: ["gang.py:Gang", GpuShare]}
     look-ahead: {score: {"look_ahead.py:LookAhead": 1}, filter: [GpuShare]}
     real-usage: {score: {"real_usage.py:RealUsage": 1}, filter: [GpuShare]}
-  seed: [1, 2, 3]
+  seed: [1]
 
 # The trace names neither zones nor disks, so its jobs run on the nodes of the shipped one.
 trace:
