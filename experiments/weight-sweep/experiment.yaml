@@ -28,4 +28,5 @@ policy:
 
 trace:
   path: ../../traces/quickstart
-  replay: {mode: timestamp, expand: pods}
+  # No row is stored per scheduling attempt, which makes the runs faster.
+  replay: {mode: timestamp, expand: pods, decisions: none}
