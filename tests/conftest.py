@@ -28,6 +28,7 @@ collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] 
 def pytest_configure(config):
     # As in ksched's command line. By default, the collector would keep scanning all imported modules and tests.
     gc.set_threshold(100_000)
+    os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "20")  # idle BLAS threads would spin on the other workers' cores
     # Container images often set this. Every worker and every ksched that a test starts would compile all it imports.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     sys.dont_write_bytecode = False
