@@ -47,7 +47,7 @@ def test_a_gzipped_dump_has_the_objects_of_the_plain_one(tmp_path, monkeypatch, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", [["capacity"], ["compare", "-j", "1"]])
+@pytest.mark.parametrize("command", [["capacity"], ["compare", "-j", "1", "--no-figures"]])
 def test_commands_answer_alike_for_a_gzipped_dump(tmp_path, monkeypatch, command):
     path, answers = small().write(tmp_path), []
     for folder, file in (("plain", path), ("zipped", zipped(path))):
@@ -121,7 +121,7 @@ def test_a_trace_without_warnings_has_no_key_that_earlier_releases_reject(tmp_pa
 
 @pytest.mark.slow
 def test_results_that_have_only_notes_show_them_whole(tmp_path):
-    printed("compare", incomplete().write(tmp_path), "-j", "1", "-o", tmp_path / "out")
+    printed("compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out")
     path = tmp_path / "out" / "plan.json"
     plan = json.loads(path.read_text(encoding="utf-8"))
     plan["imports"] = {name: {key: one[key] for key in ("columns", "notes")} for name, one in plan["imports"].items()}
@@ -132,7 +132,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
 
 @pytest.mark.slow
 def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
-    command = ["compare", incomplete().write(tmp_path), "-j", "1", "-o", tmp_path / "out"]
+    command = ["compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")
     for once in ("PersistentVolumes are missing", "such as gone", "gates are left out", "`ksched snapshot`"):
         assert screen.count(once) == 1, once

@@ -111,7 +111,11 @@ def test_an_incomplete_stream_is_reported(piped):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [["capacity"], ["traces", "import"], ["compare", "-j", "1", "--only", "seed=1", "--only", "policy=default"]],
+    [
+        ["capacity"],
+        ["traces", "import"],
+        ["compare", "--no-figures", "-j", "1", "--only", "seed=1", "--only", "policy=default"],
+    ],
 )
 def test_commands_answer_alike_for_a_folder_its_files_and_a_pipe(tmp_path, monkeypatch, command):
     files = cluster_info(tmp_path / "cluster")

@@ -242,7 +242,7 @@ SEEDS = GOOD.replace("[1, 2]", "{range: [1, 12]}")
 @pytest.mark.slow
 def test_seeds_are_added_until_the_interval_is_narrow_enough(folder: Path, ksched: Ksched) -> None:
     (folder / "experiment.yaml").write_text(SEEDS)
-    command = ("compare", "experiment.yaml", "-o", "out", "-j", "1", "--until", "scheduled pods=1000")
+    command = ("compare", "experiment.yaml", "-o", "out", "-j", "1", "--no-figures", "--until", "scheduled pods=1000")
     code, text = ksched(*command)
     assert (code, "20 runs done" in text) == (0, True), text
     assert "reached after 10 of 12 seeds" in " ".join(text.split()), text
@@ -290,7 +290,7 @@ def test_a_resource_no_node_has_is_warned_of_once_and_in_the_report(folder: Path
     (folder / "typo.py").write_text(TYPO)
     written = GOOD.replace("random: {score: {Random: 1}", 'typo: {score: {"typo.py:MostMemory": 1}')
     (folder / "experiment.yaml").write_text(written)
-    code, said = ksched("compare", "experiment.yaml", "-j", "1", "-o", "out")
+    code, said = ksched("compare", "experiment.yaml", "-j", "1", "-o", "out", "--no-figures")
     assert code == 0
     sentence = 'no node has a resource "memroy"; did you mean "memory"? (MostMemory.score, typo.py:'
     assert f"warning: {sentence}" not in said

@@ -81,7 +81,7 @@ def test_idle_time_is_skipped_and_the_run_is_marked():
     external = next(each for each in sweep.results.finished if each.axes["policy"] == "external")
     assert external.facts["reproducible"] is False
     assert (sweep.directory / "runs" / external.run_id / "scheduler.log").read_text().count("bound") == 4
-    assert "not reproducible" in write_report(Path("out")).read_text()
+    assert "not reproducible" in write_report(Path("out"), figures=False).read_text()
     pod = sweep.table("pods", policy="external")["pod"].iloc[2]
     assert "goes to a" in ksched.explain_run("out", pod, policy="external").answer
     life = ksched.life("out", pod, policy="external")

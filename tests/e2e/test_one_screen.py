@@ -82,7 +82,8 @@ def windows(folder):
 @pytest.mark.sample(2)
 def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
-    done = cli("compare", case(tmp_path), "-o", "out", "-j", "1", *["--draws", "6"] * (case is recorded_trace))
+    draws = ["--draws", "6"] if case is recorded_trace else []
+    done = cli("compare", case(tmp_path), "-o", "out", "-j", "1", "--no-figures", *draws)
     assert done.code == 0, done.err
     comparison, outputs = ksched.compare(ksched.open_results("out")), [(60, done.err + done.out)]
     for columns in (80, 140):  # the lines around the summary do not depend on the width

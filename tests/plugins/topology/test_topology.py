@@ -287,7 +287,7 @@ def test_the_report_counts_spanned_and_empty_domains(tmp_path):
     assert rows["domains_spanned.rack"].to_dict() == {"spread": 2, "racks": 1}
     assert rows["domains_spanned.node"].to_dict() == {"spread": 2, "racks": 2}
     assert rows["empty_domains.rack"].to_dict() == {"spread": (2 * 50 + 50) / 200, "racks": (100 + 2 * 50 + 50) / 200}
-    assert CliRunner().invoke(app, ["report", str(tmp_path / "out")]).exit_code == 0
+    assert CliRunner().invoke(app, ["report", str(tmp_path / "out"), "--no-figures"]).exit_code == 0
     assert "Domains per gang" in next((tmp_path / "out").rglob("*.html")).read_text()
 
 

@@ -140,7 +140,7 @@ def test_the_plugin_check_finds_a_nan_rank(source):
 @pytest.mark.slow
 def test_compare_prints_a_warning_once_with_new_and_with_reused_runs(source, tmp_path):
     (tmp_path / "e.yaml").write_text(
-        "name: e\nseed: 1\ntrace: {generate: {nodes: 6, pods: 40}}\n"
+        "name: e\nseed: 1\nfigures: false\ntrace: {generate: {nodes: 6, pods: 40}}\n"
         "axes: {policy: {default: {}, mine: {score: {'mine.py:Share': 1}}}}"
     )
     for is_new in (True, False):

@@ -86,7 +86,7 @@ def test_runs_get_the_estimates_and_reports_state_the_edit(mirror, tmp_path):
     ksched.evaluate(["Fifo", "ShortestJobFirst"], "philly-busy", output=results, jobs=1, progress=False)
     runs = ksched.open_results(results).finished
     assert {run.facts["config"]["replay"]["estimates"]["source"] for run in runs} == {"requested"}
-    printed = CliRunner().invoke(app, ["report", str(results)], catch_exceptions=False).output
+    printed = CliRunner().invoke(app, ["report", str(results), "--no-figures"], catch_exceptions=False).output
     for text in (printed, (results / "report" / "index.html").read_text("utf-8")):
         assert "named workload philly-busy is 14 days of" in " ".join(text.split())
 

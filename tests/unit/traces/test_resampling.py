@@ -181,7 +181,7 @@ def test_a_draw_can_be_inspected(sweep):
 @pytest.mark.parametrize(("seeds", "n"), [("0,1,2", 2), ("0", 1), ("2", 1)])
 def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     only = [word for seed in seeds.split(",") for word in ("--only", f"seed={seed}")]
-    command("compare", folder / "it.yaml", "-o", tmp_path / "out", "-j", 1, *only)
+    command("compare", folder / "it.yaml", "-o", tmp_path / "out", "-j", 1, "--no-figures", *only)
     results = ksched.open_results(tmp_path / "out")
     row = ksched.compare(results).frame.query("metric == 'job_wait_mean'").iloc[0]
     assert (row["n"], row["verdict"]) == (n, "untested") and len(results.finished) == 2 * len(seeds.split(","))
