@@ -51,7 +51,7 @@ def isolate_downloads(config):
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     """Mark the cases outside a ``sample`` as ``release``, and all of these as ``slow``."""
     sampled = defaultdict(list)
     for item in items:
@@ -65,6 +65,9 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if item.get_closest_marker("release"):
             item.add_marker("slow")
+            # make quick names the test of a changed page, which must run however long it is.
+            if config.option.markexpr == "not release" and item.nodeid in config.args:
+                item.own_markers[:] = [mark for mark in item.own_markers if mark.name != "release"]
 
 
 def require(programs):

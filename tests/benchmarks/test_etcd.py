@@ -70,6 +70,7 @@ def test_a_conditional_put_with_one_member_and_no_latency(rounds: int) -> None:
 def _three_members(at_once: int, rounds: int) -> float:
     kernel = Kernel()
     etcd = Etcd(kernel, Streams(1), EtcdConfig.measured(3))
+    puts = 4000 if rounds > 1 else 200
     left = 0
 
     def again(response: object, error: object) -> None:
@@ -80,12 +81,12 @@ def _three_members(at_once: int, rounds: int) -> float:
 
     def work() -> None:
         nonlocal left
-        left = 4000
+        left = puts
         for _ in range(at_once):
             again(None, None)
         kernel.run(kernel.now + 10 * SECOND)
 
-    return _median_us(work, 4000, rounds)
+    return _median_us(work, puts, rounds)
 
 
 def test_a_put_with_three_members_and_real_latencies(rounds: int) -> None:

@@ -29,7 +29,7 @@ def report(benchmark: BenchmarkFixture, what: str, pods: int) -> None:
         print(f"\nPreemptionBasic, {what}: {rate} preemptions/s")
 
 
-@pytest.mark.parametrize(("nodes", "pods"), [(500, 400), (1000, 800), (5000, 2000)])
+@pytest.mark.parametrize(("nodes", "pods"), [(50, 40), (500, 400), (1000, 800), (5000, 2000)])
 @pytest.mark.sample(1)
 def test_preemption_basic(benchmark: BenchmarkFixture, nodes: int, pods: int) -> None:
     framework = full_framework(nodes)
@@ -38,7 +38,9 @@ def test_preemption_basic(benchmark: BenchmarkFixture, nodes: int, pods: int) ->
     assert sum(1 for _ in framework.table.pods()) == 4 * nodes + pods - VICTIMS * pods
 
 
-@pytest.mark.parametrize(("nodes", "pods", "shared"), [(500, 400, True), (500, 200, False), (2000, 400, True)])
+@pytest.mark.parametrize(
+    ("nodes", "pods", "shared"), [(50, 40, True), (500, 400, True), (500, 200, False), (2000, 400, True)]
+)
 @pytest.mark.sample(1)
 def test_preemption_basic_in_the_modelled_cluster(
     benchmark: BenchmarkFixture, nodes: int, pods: int, shared: bool

@@ -46,6 +46,7 @@ def test_a_gzipped_dump_has_the_objects_of_the_plain_one(tmp_path, monkeypatch, 
     assert len(objects) == 7 and objects == ksched.read_manifests(path)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [["capacity"], ["compare", "-j", "1", "--no-figures"]])
 def test_commands_answer_alike_for_a_gzipped_dump(tmp_path, monkeypatch, command):

@@ -80,7 +80,7 @@ def running(dump, folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(120))
-@pytest.mark.sample(6)
+@pytest.mark.sample(3)
 def test_every_size_is_valid_with_every_option(tmp_path, seed):
     drain, survive = bool(seed % 2), (None, "node", "zone")[seed // 2 % 3]
     dump = running(random_dump(seed), tmp_path) if drain else random_dump(seed)

@@ -68,7 +68,7 @@ def command(*arguments):
     return result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.needs("kubectl", *PROGRAMS)
 def test_kube_scheduler_binds_every_pod_at_the_predicted_size(tmp_path):
     with ControlPlane(tmp_path / "recorded") as plane:

@@ -140,6 +140,7 @@ def submissions(trace):
     return rows_of(trace.workloads.to_pandas().rename(columns={"name": "job"}), "t_submit", "gang_min", "queue")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "seed", [pytest.param(seed, marks=() if seed in QUICK_SEEDS else pytest.mark.release) for seed in range(100)]
 )

@@ -25,14 +25,27 @@ def covering_seeds(at_least=24, *, direct=False):
         assert seed < 5000, f"never drawn: {missing}"
 
 
-@pytest.mark.parametrize("seed", list(covering_seeds()))
+def seed_cases(*, direct=False):
+    """Return the covering seeds. CI runs a few that together have all their features; the others are ``release``."""
+    drawn = {seed: draw_features(seed, direct=direct) for seed in covering_seeds(direct=direct)}
+    runnable = {seed: set(features) for seed, features in drawn.items() if not refused_pair(features)}
+    missing = set().union(*runnable.values())
+    chosen = set()
+    while missing:
+        best = max(runnable, key=lambda seed: len(runnable[seed] & missing))
+        chosen.add(best)
+        missing -= runnable[best]
+    return [pytest.param(seed, marks=[] if seed in chosen else [pytest.mark.release]) for seed in drawn]
+
+
+@pytest.mark.parametrize("seed", seed_cases())
 @pytest.mark.slow
 def test_a_combination_satisfies_every_invariant(seed):
     scenario = draw_scenario(seed)
     assert check(scenario).violations == {}, scenario.features
 
 
-@pytest.mark.parametrize("seed", list(covering_seeds(direct=True)))
+@pytest.mark.parametrize("seed", seed_cases(direct=True))
 @pytest.mark.slow
 def test_both_paths_give_equal_tables(seed):
     scenario = draw_scenario(seed, draw_features(seed, direct=True))
@@ -108,6 +121,7 @@ REGRESSIONS = {
 }
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(("seed", "features"), REGRESSIONS.values(), ids=REGRESSIONS)
 @pytest.mark.slow
 def test_a_rare_combination_satisfies_every_invariant(seed, features):

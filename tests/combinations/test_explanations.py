@@ -41,7 +41,7 @@ def experiment(seed, folder):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(7)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(200))
 def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
     scenario, path = experiment(seed, tmp_path)

@@ -24,6 +24,7 @@ class Youngest(JobChooser):
         return mask.nonzero()[0][-1] if state["cluster"][0] < 0.3 else mask[:-1].nonzero()[0][-1]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.slow
 @pytest.mark.parametrize(("action", "seed"), [("node", 1), ("node", 5), ("job", 0), ("job", 19)])
 def test_an_episode_has_the_tables_of_a_run(seed, action, tmp_path, monkeypatch):

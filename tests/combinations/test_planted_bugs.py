@@ -115,7 +115,7 @@ def plant(monkeypatch, bug):
 
 
 @pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
-@pytest.mark.sample(7)
+@pytest.mark.sample(3)
 def test_a_planted_bug_is_caught(monkeypatch, bug):
     scenarios = (draw_scenario(seed, bug.features.split()) for seed in range(20))
     with monkeypatch.context() as patch:

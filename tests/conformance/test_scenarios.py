@@ -37,7 +37,7 @@ TIMED = frozenset(
 )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_modelled_controllers_write_what_the_controller_manager_wrote() -> None:
     compared: Counter[str] = Counter()
     agreeing: Counter[str] = Counter()
@@ -51,3 +51,11 @@ def test_the_modelled_controllers_write_what_the_controller_manager_wrote() -> N
     assert not wrong
     assert compared == COMPARED
     assert all(agreeing[part] >= count for part, count in AGREEING.items())
+
+
+@pytest.mark.slow
+def test_a_sample_of_the_scenarios_agrees() -> None:
+    untimed = [runs for scenario, runs in read_scenarios(RECORDED).items() if scenario not in TIMED]
+    comparisons = [comparison for runs in untimed[::8] for comparison in check_scenario(runs)]
+    assert {comparison.part for comparison in comparisons} == COMPARED.keys()
+    assert [comparison.label for comparison in comparisons if comparison.difference is not None] == []

@@ -146,6 +146,7 @@ def test_stateful_plugins_give_equal_tables_on_dask(folder):
     assert there == placements(policies, [3], folder)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["file", "sibling", "package"])
 def test_a_module_is_executed_once_and_its_cached_functions_once_per_run(folder, way):

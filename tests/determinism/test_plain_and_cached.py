@@ -48,6 +48,11 @@ def same(experiment: Path, folder: Path, *only: str) -> int:
 
 
 @pytest.mark.slow
+def test_half_an_hour_under_the_default_policy_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
+    assert same(half_an_hour, tmp_path, "--only", "seed=1", "--only", "policy=default") == 1
+
+
+@pytest.mark.release
 def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
     assert same(half_an_hour, tmp_path, "--only", "seed=1") == 3
 

@@ -54,6 +54,16 @@ COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls"
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
+LONG_GUIDES = {
+    "capacity.md",
+    "cluster-capacity.md",
+    "cluster-history.md",
+    "editing-traces.md",
+    "search.md",
+    "sweeps.md",
+    REAL_CLUSTER,
+}
+"""Run before a release, and by ``make quick`` when they change."""
 
 _FENCE = re.compile(
     r"^(?P<fence>```+)(?P<language>\w*)[^\n]*\n(?P<body>.*?)^(?P=fence)[ \t]*$", re.MULTILINE | re.DOTALL
@@ -213,6 +223,8 @@ def matches(shown: str, printed: str) -> bool:
 def page(path: Path):
     name = str(path.relative_to(ROOT))
     marks = [] if name == "README.md" else [pytest.mark.slow]
+    if path.parent.name == "guides" and path.name in LONG_GUIDES:
+        marks.append(pytest.mark.release)
     if any("$ kubectl" in block.body for block in blocks(path.read_text(encoding="utf-8"), name)):
         marks.append(pytest.mark.needs("kubectl"))
     return pytest.param(path, id=name, marks=marks)

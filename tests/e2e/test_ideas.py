@@ -26,6 +26,7 @@ def plugin(file: Path) -> str:
     return f"{file}:{cls}"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 @pytest.mark.slow
 def test_an_idea_is_a_file_of_less_than_30_lines_that_keeps_the_contract(file: Path) -> None:

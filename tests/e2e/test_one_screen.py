@@ -79,7 +79,7 @@ def windows(folder):
 
 
 @pytest.mark.parametrize("case", [recorded_trace, snapshot, many_policies, many_workloads, many_warnings, windows])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
     draws = ["--draws", "6"] if case is recorded_trace else []

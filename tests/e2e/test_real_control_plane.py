@@ -123,6 +123,7 @@ def member(name: str, group: str) -> dict:
     return pod(name) | {"metadata": {"name": name, "labels": {"scheduling.x-k8s.io/pod-group": group}}}
 
 
+@pytest.mark.release
 def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
     plane, gang = real.plane, {"ksched.dev/gang": "train", "ksched.dev/gang-min": "2"}
     plane.start_controller_manager()

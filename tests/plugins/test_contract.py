@@ -62,7 +62,7 @@ CHECKS = [
 
 @pytest.mark.parametrize("check", CHECKS)
 @pytest.mark.slow
-@pytest.mark.sample(250)
+@pytest.mark.sample(100)
 def test_shipped_plugins_keep_the_contract(check: PluginCheck) -> None:
     check()
 

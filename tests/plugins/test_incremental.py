@@ -76,7 +76,7 @@ def check(profile: Profile, world: World, incoming: list[Pod], choose: Drawn) ->
 @settings(max_examples=10, deadline=None)  # the contract's clause `cached` asks the same of each plugin
 @given(world=worlds(odd=False), incoming=st.lists(pods(), min_size=1, max_size=2), choose=choosers())
 @pytest.mark.slow
-@pytest.mark.sample(15)
+@pytest.mark.sample(5)
 def test_each_plugin_alone(plugin: str, world: World, incoming: list[Pod], choose: Drawn) -> None:
     check(alone(plugin), world.usable(), incoming, choose)
 

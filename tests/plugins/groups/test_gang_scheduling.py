@@ -247,6 +247,7 @@ def test_a_later_pod_joins_its_gang_in_the_same_rack() -> None:
 # -- random clusters ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", range(12))
 @pytest.mark.slow
 def test_no_gang_starts_in_part_and_nothing_stays_reserved(seed: int) -> None:

@@ -164,6 +164,7 @@ class Sized:
         plan.run(0, self._sizes[min(int(plan.now_s // 50), len(self._sizes) - 1)])
 
 
+@pytest.mark.sample(4)
 @pytest.mark.slow
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize(
@@ -329,6 +330,7 @@ class AsksAttained(LeastAttainedService):
     name = "LeastAttainedService"
 
 
+@pytest.mark.sample(3)
 @pytest.mark.slow
 @pytest.mark.parametrize("preempt", [False, True])
 @pytest.mark.parametrize(

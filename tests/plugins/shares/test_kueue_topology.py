@@ -65,6 +65,7 @@ def one_on_each(*priorities, **more):
     return [work(node, 1, priority, on=node, **more) for node, priority in pairs if priority is not None]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("cpu", [4, 1000])
 @pytest.mark.parametrize(
     "policy", [{}, {"plugins": ["Fifo"]}, {"plugins": ["Backfill"]}, {"args": {"Kueue": {"fairSharing": {}}}}]
@@ -209,6 +210,7 @@ def test_a_workload_that_loses_its_nodes_before_it_starts_returns_its_quota(tmp_
     assert (played.starts("x"), played.starts("z")) == ([21, 21], [5])
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", range(12))
 def test_every_eviction_lets_a_job_of_higher_priority_start(tmp_path, seed):
     rng, steps, priority = Random(seed), [], {}

@@ -238,6 +238,7 @@ FRAGMENTED = [(0, 100, 1), (0, 200, 1), (1, 10, 2)]
 """The first two jobs take a node of each rack."""
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("full_model", [False, True])
 @pytest.mark.parametrize(("kind", "expected"), [("required", (100, 110)), ("preferred", (1, 21))])
 @pytest.mark.slow

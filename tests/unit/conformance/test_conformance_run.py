@@ -84,6 +84,7 @@ def test_an_answer_agrees_with_itself(lines: list[dict[str, Any]], trajectory: d
         assert not differs(line["expect"], line["expect"])
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("remove", [True, False], ids=["removed", "changed"])
 @pytest.mark.parametrize("number", range(len(TAGS) + 1))
 @pytest.mark.slow

@@ -430,6 +430,7 @@ CHEATS: list[tuple[type, str, str]] = [
 ]
 
 
+@pytest.mark.sample(17)
 @pytest.mark.parametrize(("plugin", "clause", "words"), CHEATS, ids=[f"{c[0].__name__}-{c[1]}" for c in CHEATS])
 @pytest.mark.slow
 def test_a_cheat_is_caught_by_the_clause_it_breaks(plugin: type, clause: str, words: str) -> None:
@@ -464,6 +465,7 @@ class Stateful:
         self.used[node_name] = self.used.get(node_name, 0) + 1
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("plugin", [Scores, Honest, Stateful, CountsPods])
 @pytest.mark.slow
 def test_honest_plugins_pass(plugin: type) -> None:
@@ -665,6 +667,7 @@ class DividesByZero(Scores):
         return 100 * nodes.free("example.com/fpga") / nodes.allocatable("example.com/fpga")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("plugin", "hint"),
     [

@@ -170,7 +170,7 @@ def installed_version():
 
 @pytest.mark.slow
 @pytest.mark.needs("kube-scheduler")
-@pytest.mark.sample(8)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(100, 140))
 def test_kube_scheduler_completes_an_export_to_the_policy(seed, installed_version, tmp_path):
     keys = random_fragment(seed, installed_version)

@@ -87,8 +87,9 @@ def test_a_change_that_the_draws_reverse_has_no_verdict():
     assert row["verdict"] == "undecided" and "does best" not in summary.finding(comparison)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("incidents", "verdict"), [(1, "undecided"), (2, "undecided"), (3, "undecided"), (12, "better")]
+    ("incidents", "verdict"), [(3, "undecided"), (1, "undecided"), (12, "better"), (2, "undecided")]
 )
 def test_a_few_incidents_give_no_verdict(incidents, verdict):
     """Jobs wait only in bursts of three, each of which has the same ratio of waits."""
@@ -158,6 +159,7 @@ def test_the_finding_names_what_was_resampled(gap, by, parts):
         assert f"2 bootstrap draws of its {parts}." in text.replace("\u00a0", " ")
 
 
+@pytest.mark.release
 def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():
     trace = {"generate": {"pods": 120, "nodes": 6}, "replicates": {"draws": 8}}
     late = {"plugins": ["tests.unit.report.window_policies:Delay"], "args": {"Delay": {"seconds": 600}}}

@@ -69,6 +69,7 @@ def replay(folder, method, declared, decisions="all"):
     return run_one(folder, options, axes=prepare(folder, method, declared))
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("method", FALSE.values(), ids=FALSE)
 @pytest.mark.slow
 def test_a_false_declaration_gives_the_schedule_without_it_and_a_warning(tmp_path, method):

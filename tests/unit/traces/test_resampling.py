@@ -177,7 +177,7 @@ def test_a_draw_can_be_inspected(sweep):
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("seeds", "n"), [("0,1,2", 2), ("0", 1), ("2", 1)])
 def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     only = [word for seed in seeds.split(",") for word in ("--only", f"seed={seed}")]
@@ -188,7 +188,7 @@ def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     assert (waits(results) == waits(sweep.results)) == ("0" in seeds)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path):
     path = written(folder, "many.yaml", fragment(folder, draws=30))
     text = command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=1%", "--no-figures")

@@ -71,6 +71,7 @@ def violations(folder, seed):
             yield f"{running} of {replicas} pods of {name} run"
 
 
+@pytest.mark.sample(7)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(24))
 def test_the_cluster_settles_with_all_pods_running(tmp_path, seed):

@@ -35,6 +35,7 @@ def ends(output):
     return [end and end / S for _, end in sorted(columns(output, "jobs", "job", "t_end_us"))]
 
 
+@pytest.mark.sample(7)
 @pytest.mark.parametrize(
     ("rule", "keys", "expected"),
     [

@@ -26,7 +26,7 @@ from .random_cluster import RandomCluster, Violation
 @pytest.mark.parametrize("seeds", [range(start, start + 10) for start in range(0, 100, 10)], ids=str)
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.slow
-@pytest.mark.sample(5)
+@pytest.mark.sample(2)
 def test_safety_holds_and_the_members_agree_in_the_end_whatever_is_lost_doubled_or_crashes(
     size: int, seeds: range
 ) -> None:
@@ -38,7 +38,7 @@ def test_safety_holds_and_the_members_agree_in_the_end_whatever_is_lost_doubled_
 
 @pytest.mark.parametrize("seeds", [range(start, start + 10) for start in range(0, 100, 10)], ids=str)
 @pytest.mark.slow
-@pytest.mark.sample(5)
+@pytest.mark.sample(2)
 def test_safety_holds_while_members_come_and_go(seeds: range) -> None:
     for seed in seeds:
         cluster = RandomCluster(seed, size=3, change_members=True)
