@@ -1,7 +1,7 @@
 # make quick           before every commit: style, types, import contracts, the tests of what you changed
 # make check           everything that must hold for a change to land
 # make release-check   the long swarms and sweeps, of which make check runs a sample
-# Each sets up .venv by itself.
+# Each sets up its environment by itself.
 
 PYTHON ?= python3
 BIN := .venv/bin
@@ -20,7 +20,7 @@ check:
 	.ci/run
 
 release-check: $(DEV)
-	$(BIN)/pytest -q -n auto --dist loadfile -m release
+	$(BIN)/pytest -q -n auto --dist loadfile --no-loadscope-reorder -m release
 	$(BIN)/pytest tests/benchmarks -q -n auto --benchmark-disable -m release
 
 # The pages under docs/reference/, after a change to a docstring, an option, a key or a column.
