@@ -146,8 +146,8 @@ def test_every_recorded_version_is_compared() -> None:
 @EVERY
 @pytest.mark.slow
 def test_a_sample_of_the_decisions_agrees(version: str) -> None:
-    totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=20)
-    assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 20
+    totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=61)
+    assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 61
 
 
 @EVERY

@@ -123,8 +123,7 @@ def test_a_cached_loader_does_not_keep_the_draw_of_another_seed(folder):
     assert placements(first, [3], folder) == placements(second, [1, 3], folder)
 
 
-@pytest.mark.slow
-@pytest.mark.sample(1)
+@pytest.mark.release
 @pytest.mark.parametrize("way", ["package", "file", "sibling", "cell"])
 def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(folder, way):
     policies = {name: submitted(PLUGIN.format(*parts), way, folder) for name, parts in SPELLINGS.items()}

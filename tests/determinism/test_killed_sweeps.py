@@ -69,7 +69,7 @@ def test_killed_at_ten_random_moments_it_resumes_to_the_same_bytes(experiment, u
     assert contents(output) == undisturbed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_two_sweeps_at_once_on_one_directory_share_the_work(experiment, undisturbed, tmp_path):
     both = [start(experiment, tmp_path / "r") for _ in range(2)]
     assert [sweep.wait() for sweep in both] == [0, 0]

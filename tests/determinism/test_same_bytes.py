@@ -44,7 +44,7 @@ trace: {path: trace}
 @pytest.fixture(scope="module")
 def experiment(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("experiment")
-    write_trace(generate(GeneratorConfig(name="small", seed=5, pods=30, nodes=4)), folder / "trace")
+    write_trace(generate(GeneratorConfig(name="small", seed=5, pods=30, nodes=6)), folder / "trace")
     (folder / "experiment.yaml").write_text(EXPERIMENT)
     return folder / "experiment.yaml"
 

@@ -59,7 +59,9 @@ LONG_GUIDES = {
     "cluster-capacity.md",
     "cluster-history.md",
     "editing-traces.md",
+    "run-time-models.md",
     "search.md",
+    "serve.md",
     "sweeps.md",
     REAL_CLUSTER,
 }

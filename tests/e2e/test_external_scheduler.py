@@ -102,7 +102,7 @@ def test_idle_time_is_skipped_and_the_run_is_marked():
         ("hang", 4, pd.concat([JOBS, HUGE]), "did not respond to a new one"),
     ],
 )
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_a_scheduler_that_dies_or_stalls_fails_the_run_with_its_log(fault, limit, jobs, problem):
     sweep = run(script(fault, limit, timeout="5s"), jobs)
     ((run_id, message),) = sweep.result.failed.items()

@@ -78,7 +78,7 @@ def windows(folder):
     )
 
 
-@pytest.mark.parametrize("case", [recorded_trace, snapshot, many_policies, many_workloads, many_warnings, windows])
+@pytest.mark.parametrize("case", [snapshot, recorded_trace, many_policies, many_workloads, many_warnings, windows])
 @pytest.mark.sample(1)
 def test_the_output_fits_one_screen(case, cli, tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")

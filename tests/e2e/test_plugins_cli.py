@@ -52,6 +52,7 @@ def test_a_strangers_file_is_checked(cli: Cli, tmp_path: Path) -> None:
     assert said.out.startswith("MyPolicy passes all ")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("body", "clause", "complaint"),
     [

@@ -60,7 +60,7 @@ def no_space() -> None:
 
 
 @pytest.mark.parametrize("jobs", ["1", "2"])
-@pytest.mark.sample(1)
+@pytest.mark.release
 def test_a_full_disk_leaves_finished_runs_whole_and_says_so(jobs, folder, cli):
     assert cli("run", "experiment.yaml", "-o", "out", "-j", "1", "--only", "seed=1").code == 0
     before = files(folder / "out" / "runs")
@@ -147,6 +147,7 @@ trace: {path: trace, replay: {mode: inflate, resource: cpu, ratio: 0.7}}
     assert "args.scoringStrategy.type\n  LeastAllocated | MostAllocated" in named
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["run_id", "status", "wall_s"])
 def test_an_axis_called_like_a_column_of_runs_is_refused(name, folder, cli):
     (folder / "experiment.yaml").write_text(EXPERIMENT.replace("  seed:", f"  {name}: [1]\n  seed:"))

@@ -242,6 +242,7 @@ def test_the_command_says_no_with_1_and_shows_both_sides(lines: list[dict[str, A
     assert f"{len(lines)} of {len(lines) + 1} cases agree" in result.output
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("file", "version"), [("public", "1.30"), ("public-1.36", "1.36")])
 @pytest.mark.slow
 def test_a_recording_is_compared_with_the_version_that_it_is_of(file: str, version: str, tmp_path: Path) -> None:

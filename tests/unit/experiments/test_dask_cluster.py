@@ -53,6 +53,7 @@ class Heard(Watcher):
         self.runs.add(run_id)
 
 
+@pytest.mark.release
 def test_progress_comes_back_from_the_workers(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(6)]
     heard = Heard()
@@ -61,6 +62,7 @@ def test_progress_comes_back_from_the_workers(cluster, tmp_path):
     assert heard.runs <= {s.run_id for s in specs}
 
 
+@pytest.mark.release
 def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(24)]
     sweep(specs, tmp_path / "calm", jobs=2)
@@ -87,6 +89,7 @@ def test_a_run_that_kills_its_workers_fails_and_the_others_go_on(cluster, tmp_pa
     assert "worker process died" in result.failed[spec(1).run_id]
 
 
+@pytest.mark.release
 def test_the_scheduler_never_has_more_than_two_runs_a_worker(cluster, tmp_path, monkeypatch):
     executor = on(cluster)
     most = 0

@@ -33,6 +33,7 @@ def test_finished_runs_are_kept_untouched(tmp_path):
     assert (tmp_path / "r/runs" / spec(0).run_id / "pods.parquet").stat().st_mtime_ns == before
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize(
     ("behaviour", "message"), [("raise", "ValueError: no such luck"), ("bad-plugin", "score: plugin P")]

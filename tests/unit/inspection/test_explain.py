@@ -61,6 +61,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("case", CHANGES)
 @pytest.mark.slow
 def test_the_recorded_answer_survives_a_change(case: str, tmp_path: Path) -> None:

@@ -105,7 +105,7 @@ def test_a_candidate_leaves_nothing_behind(objective, tmp_path):
     assert not (tmp_path / "late").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_time_is_limited_and_a_killed_worker_is_replaced():
     bodies = ["while True: pass", "signal.alarm(0); time.sleep(99)", "os.kill(os.getppid(), 9); os._exit(0)", PACKS]
     with ksched.Objective(JOBS, nodes=NODES, time_limit=3) as limited:
@@ -140,9 +140,8 @@ def test_cheats_lose_to_an_honest_candidate():
     assert [outcome.error is None for outcome in outcomes] == [False, True, True, False, False]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("replicates", [{"draws": 3}, {"windows": 3}], ids=str)
-@pytest.mark.sample(1)
 def test_replicates_and_held_out_ones_equal_evaluate(replicates):
     keys = {"workload": {"generate": {"nodes": 6, "pods": 60}}, "replicates": replicates}
     with ksched.Objective(**keys, holdout=1, metric="job_completion_mean") as objective:

@@ -304,6 +304,7 @@ WARNINGS = [
 ]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("start", "options"), WARNINGS, ids=[w[0] for w in WARNINGS])
 @pytest.mark.slow
 def test_what_limits_the_result_is_said(tmp_path: Path, start: str, options: dict) -> None:

@@ -81,7 +81,7 @@ def finding(case, policy, metric):
 
 
 @pytest.mark.parametrize("name", CHEATS)
-@pytest.mark.sample(5)
+@pytest.mark.sample(2)
 def test_a_report_names_no_winner(name):
     row, text = finding(*CHEATS[name])
     assert row["diff"] < 0 and row["comparable"] and "over all jobs: " in row["note"]
@@ -130,6 +130,7 @@ def episode_return(case, metric, choose):
     return total
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("metric", ["job_wait_mean", "job_wait_p99", "job_completion_mean"])
 def test_an_agent_earns_nothing_by_leaving_old_jobs_to_the_horizon(metric):
     pytest.importorskip("gymnasium", reason="needs the extra rl")

@@ -141,6 +141,7 @@ def test_the_draws_of_a_trace_are_never_counted_as_wins(eight_draws):
     assert max(map(len, rows)) == len(metric_headers(eight_draws))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("gap", "by", "parts"),
     [

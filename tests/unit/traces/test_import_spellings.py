@@ -193,10 +193,12 @@ def test_spellings_give_the_clean_trace_or_name_an_option(tmp_path):
 
 
 @pytest.mark.slow
-def test_accepted_traces_replay_and_the_check_agrees_with_the_scheduler(tmp_path):
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("part", range(4))
+def test_accepted_traces_replay_and_the_check_agrees_with_the_scheduler(tmp_path, part):
     traces = list(accepted(range(20, 40), tmp_path))
     assert len(traces) >= 5
-    for number, trace in enumerate(traces):
+    for number, trace in enumerate(traces[part::4]):
         pods = replay(trace, tmp_path / str(number)).table("pods")
         assert check(trace, schedulable) == check(trace)
         infeasible = sum(finding.numbers["pods"] for finding in check(trace) if finding.code == "infeasible")

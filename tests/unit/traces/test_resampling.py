@@ -226,6 +226,7 @@ def test_a_search_on_other_draws_of_the_same_trace_gets_no_verdict(folder, tmp_p
     assert row["p_holm"] < 0.05 and row["verdict"] == "undecided" and row["note"].startswith(TUNED_ON_TRACE)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.slow
 @pytest.mark.parametrize(("begin", "is_seen"), [("500s", True), ("1000s", False)])
 def test_a_search_is_held_out_only_from_a_period_with_other_jobs(folder, tmp_path, begin, is_seen):
@@ -235,7 +236,7 @@ def test_a_search_is_held_out_only_from_a_period_with_other_jobs(folder, tmp_pat
     assert bool(tuned.sweep.plan.tuned_runs) == is_seen
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_capacity_answer_is_that_of_the_trace_itself(folder, sweep):
     wait = waits(sweep.results)["fifo"]
     found = ksched.capacity(

@@ -136,6 +136,7 @@ CASES = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", CASES)
 @pytest.mark.slow
 def test_single_connections_end_as_often_so_as_the_table_says(tmp_path, case):

@@ -236,7 +236,7 @@ def first_rejections(explanation: Any) -> Counter[tuple[str, str, bool]]:
     derandomize=True,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_decision_does_not_depend_on_what_was_decided_before(choose: Drawn) -> None:
     story(choose, most_nodes=7, most_changes=3)
 

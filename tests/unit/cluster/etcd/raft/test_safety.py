@@ -119,6 +119,7 @@ def _commit_what_one_member_has(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Configuration, "committed_index", lambda self, acked: max(acked.get(id, 0) for id in self.voters))
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     "break_rule",
     [
