@@ -110,7 +110,8 @@ def answers(path: Path) -> Iterator[dict[str, Any]]:
 
 def check_recording(path: Path, version: str, every: int = 1) -> tuple[Agreement, list[CaseResult]]:
     totals, wrong = Agreement(), []
-    for one in run(select(path)[::every], jobs=JOBS, kubernetes=version):
+    jobs = JOBS if every == 1 else 1  # workers take longer to start than a sample takes to check
+    for one in run(select(path)[::every], jobs=jobs, kubernetes=version):
         totals.note(one)
         if not one.agrees:
             wrong.append(one)
@@ -146,8 +147,8 @@ def test_every_recorded_version_is_compared() -> None:
 @EVERY
 @pytest.mark.slow
 def test_a_sample_of_the_decisions_agrees(version: str) -> None:
-    totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=61)
-    assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 61
+    totals, wrong = check_recording(RECORDINGS[version].decisions, version, every=20)
+    assert wrong[:3] == [] and totals.cases >= RECORDINGS[version].cases // 20
 
 
 @EVERY
