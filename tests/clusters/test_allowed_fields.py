@@ -193,6 +193,7 @@ def is_private(path):
     return sys.platform == "win32" or path.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.slow
 def test_a_snapshot_has_only_the_listed_fields(tmp_path, monkeypatch):
     assert {kind for _, kind in (*EXPORTED, *KUEUE_CONFIGURATION)} == set(FIELDS)
     items = list(map(filled, EXPORTED))
@@ -202,6 +203,7 @@ def test_a_snapshot_has_only_the_listed_fields(tmp_path, monkeypatch):
     assert is_private(path)
 
 
+@pytest.mark.slow
 def test_a_recording_has_only_listed_fields_and_becomes_private_when_continued(tmp_path):
     path = tmp_path / "recording.jsonl"
     for change in ("LISTED", "DELETED"):

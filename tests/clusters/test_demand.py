@@ -94,6 +94,7 @@ def test_a_replay_allocates_devices_and_ignores_autoscalers(tmp_path):
     assert [autoscaler.spec.max_replicas for autoscaler in recorded_autoscalers(stored(dump, tmp_path))] == [19]
 
 
+@pytest.mark.slow
 def test_an_extended_resource_that_a_claim_serves_becomes_that_claim(tmp_path):
     dump = with_gpus()
     pod = dump.every("Pod")[-1]
@@ -109,6 +110,7 @@ def test_a_policy_without_the_plugin_cannot_size_for_claims(tmp_path):
         answer(with_gpus(), tmp_path, kubernetes="1.30")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ResourceSlice", "ResourceClaim", "DeviceClass"])
 def test_claims_that_lack_a_kind_mark_their_nodes(tmp_path, kind):
     constraints = unmodelled_constraints(stored(with_gpus().without(kind), tmp_path))
@@ -116,6 +118,7 @@ def test_claims_that_lack_a_kind_mark_their_nodes(tmp_path, kind):
     assert constraints["gpu-1"].startswith(f"the device claims of pod shop/llm-7c9-1 ({kind}")
 
 
+@pytest.mark.slow
 def test_claims_mark_their_nodes_without_the_library_or_on_an_old_cluster(tmp_path, monkeypatch):
     dump = with_gpus()
     assert not unmodelled_constraints(ksched.load_trace(dump.write(tmp_path)))
@@ -126,6 +129,7 @@ def test_claims_mark_their_nodes_without_the_library_or_on_an_old_cluster(tmp_pa
     assert "1.34" in unmodelled_constraints(ksched.load_trace(dump.write(tmp_path)))["gpu-0"]
 
 
+@pytest.mark.slow
 def test_other_dropped_constraints_mark_their_nodes(tmp_path):
     dump = small()
     dump.stateful_set("db", ["apps-0"])
@@ -140,6 +144,7 @@ def test_other_dropped_constraints_mark_their_nodes(tmp_path):
 INFEASIBLE = {"conditions": [{"type": "PodResizePending", "status": "True", "reason": "Infeasible"}]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("wanted", "held", "status", "counted"),
     [(1, 3, {}, 3), (3, 1, {}, 3), (9, 1, INFEASIBLE, 1), (9, 1, {"resize": "Infeasible"}, 1)],
@@ -154,6 +159,7 @@ def test_a_resize_counts_as_in_the_scheduler(tmp_path, wanted, held, status, cou
     assert spec.containers[0].resources.limits["cpu"].value() == max(wanted, counted)
 
 
+@pytest.mark.slow
 def test_sizing_sees_what_a_drain_reads(tmp_path):
     dump = small()
     protection = {"karpenter.sh/do-not-disrupt": "true"}

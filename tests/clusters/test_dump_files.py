@@ -102,6 +102,7 @@ def incomplete():
     return dump.without("PersistentVolume")
 
 
+@pytest.mark.slow
 def test_a_stored_trace_has_each_warning_as_a_record_and_as_a_note(tmp_path):
     write_trace(ksched.load_trace(incomplete().write(tmp_path)), tmp_path / "trace")
     manifest = ksched.load_trace(tmp_path / "trace").manifest

@@ -62,6 +62,7 @@ def tables(tmp_path):
     return ksched.load_trace(small().write(tmp_path)).tables()
 
 
+@pytest.mark.slow
 def test_a_folder_and_its_files_give_the_trace_of_one_file(tmp_path, tables):
     files = cluster_info(tmp_path / "state")
     write(tmp_path / "state" / "version.json", {"major": "1"})
@@ -70,6 +71,7 @@ def test_a_folder_and_its_files_give_the_trace_of_one_file(tmp_path, tables):
     assert [warning.kind for warning in import_dump([tmp_path]).manifest.warnings] == ["repeated-nodes"]
 
 
+@pytest.mark.slow
 def test_a_support_bundle_may_have_bare_lists_without_kinds(tmp_path, tables):
     resources = tmp_path / "bundle" / "cluster-resources"
     for name, kind in {"nodes": "Node", "pods/services": "Pod", "replicasets/shop": "ReplicaSet"}.items():
@@ -80,6 +82,7 @@ def test_a_support_bundle_may_have_bare_lists_without_kinds(tmp_path, tables):
     assert import_dump([tmp_path / "bundle"]).tables() == tables
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "data",
     [
@@ -96,6 +99,7 @@ def test_the_logs_in_a_stream_are_skipped(piped, tables, data):
     assert not trace.manifest.warnings
 
 
+@pytest.mark.slow
 def test_an_incomplete_stream_is_reported(piped):
     assert [warning.kind for warning in piped(stream(namespaces=2)).manifest.warnings] == ["some-namespaces"]
     assert len(unmodelled_constraints(piped(stream(namespaces=2)))) == 3
@@ -179,6 +183,7 @@ def test_an_archive_is_to_be_unpacked(tmp_path):
         ksched.load_trace(tmp_path / "bundle.tar.gz")
 
 
+@pytest.mark.slow
 def test_decompressed_and_piped_text_is_limited(tmp_path, monkeypatch, piped):
     path = small().write(tmp_path)
     monkeypatch.setattr(limits, "STREAM_BYTES", path.stat().st_size)

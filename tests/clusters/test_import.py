@@ -66,6 +66,7 @@ def test_a_trace_holds_no_commands_and_no_references_to_secrets(tmp_path):
     assert "SecretRef" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "resource"),
     [
@@ -98,6 +99,7 @@ def test_what_is_dropped_is_repeated_by_every_run(tmp_path, fields, word):
     assert remarks(loaded(dump, tmp_path), "snapshot") == [Mentions(word, "left out")]
 
 
+@pytest.mark.slow
 def test_a_dump_without_pods_or_nodes_names_the_command(tmp_path):
     dump = Dump()
     dump.pod("web", dump.pool("apps", 1)[0])
@@ -167,6 +169,7 @@ def test_pools_are_told_apart_by_label_size_taint_and_what_pods_select(tmp_path)
     assert pools.names == ["apps (4 CPU, 16 GiB) #1", "apps (8 CPU, 16 GiB)", "apps (4 CPU, 16 GiB) #2", "mem"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("edits", "expected"),
     [

@@ -72,6 +72,7 @@ def waits(trace, policy="default"):
     return sorted(ksched.start_trace(trace, policy=policy).finish()["jobs"]["wait_s"].round())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "expected"),
     [
@@ -93,6 +94,7 @@ def test_a_policy_runs_under_the_recorded_quota_unless_it_says_otherwise(policy,
 TREE = kueue("Cohort", "inner", parent="root"), kueue("Cohort", "other", parentName="root", **quota(1, lendingLimit=0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "kind", "name", "expected"),
     [
@@ -110,10 +112,12 @@ def test_what_is_missing_or_not_modelled_warns_and_blocks_no_job(objects, kind, 
     assert waits(trace) == expected
 
 
+@pytest.mark.slow
 def test_jobs_without_a_known_queue_need_no_quota():
     assert waits(history(FLAVOR, LOCAL, queue(), queues=("default", "default", "gone", None))) == [0, 0, 0, 100]
 
 
+@pytest.mark.slow
 def test_compare_gives_all_policies_the_queues_of_an_edited_and_resampled_trace():
     fair = queue() | {"status": {"fairSharing": {"weightedShare": 0}}}
     trace = history(FLAVOR, LOCAL, fair, queues=["default"] * 20, apart_s=10)
@@ -129,6 +133,7 @@ def test_compare_gives_all_policies_the_queues_of_an_edited_and_resampled_trace(
     assert changes == {"default": None, "mine": None, "best-fit": None, "team-any-cpu-3": {"team/any": {"cpu": "3"}}}
 
 
+@pytest.mark.slow
 def test_a_wrong_quota_is_refused_with_the_choices():
     write_trace(history(FLAVOR, LOCAL, queue()), Path("history"))
     errors = {
@@ -144,6 +149,7 @@ def test_a_wrong_quota_is_refused_with_the_choices():
             load_experiment("history", study=TraceStudy(quotas=(text,)))
 
 
+@pytest.mark.slow
 def test_the_baseline_agrees_with_a_recording_of_kueue():
     trace = ksched.load_trace("recording", data=Path(__file__).parents[2] / "traces/kueue-recording.jsonl.gz")
     assert not trace.manifest.warnings

@@ -111,12 +111,14 @@ def placements(policies, seeds, folder, **options):
     return {policy: rows["node"].tolist() for policy, rows in pods.groupby("policy", observed=True)}
 
 
+@pytest.mark.slow
 def test_a_class_attribute_and_a_generator_start_afresh(folder):
     for spelling in ("container of the class", "NumPy generator"):
         policy = {"mine": submitted(PLUGIN.format(*SPELLINGS[spelling]), "file", folder)}
         assert placements(policy, [3], folder) == placements(policy, [1, 3], folder)
 
 
+@pytest.mark.slow
 def test_a_cached_loader_does_not_keep_the_draw_of_another_seed(folder):
     source = PLUGIN.format(*SPELLINGS["draw after reading a file"])
     first, second = ({"mine": submitted(source, "file", folder)} for _ in range(2))

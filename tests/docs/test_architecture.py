@@ -32,6 +32,7 @@ def test_a_function_to_read_is_where_the_page_says(name: str, path: str) -> None
     assert found
 
 
+@pytest.mark.slow
 def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> None:
     route = [name for name, _ in FUNCTIONS[:8]]
     spec = make_plan(load_experiment(ROOT / "experiments" / "quickstart" / "experiment.yaml")).selected[0]

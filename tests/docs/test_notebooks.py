@@ -33,6 +33,7 @@ def printed(notebook: Any) -> list[str]:
     return [o.get("text") or o["data"].get("image/svg+xml") or o["data"]["text/plain"] for o in outputs]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
 @pytest.mark.filterwarnings("ignore::DeprecationWarning", "ignore::ResourceWarning")
 def test_a_notebook_prints_what_it_shows(path: Path, tmp_path: Path) -> None:

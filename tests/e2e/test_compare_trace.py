@@ -67,12 +67,14 @@ def test_a_policy_meets_the_default_and_a_rival_of_its_kind(given, studied, riva
     assert list(experiment.focus) == studied
 
 
+@pytest.mark.slow
 def test_the_rival_is_no_oracle_if_jobs_request_a_run_time():
     write_jobs("limited", 70, time_limit=400)
     experiment = load_experiment("limited", study=TraceStudy(("mine.py",)))
     assert experiment.axis_values["policy"][-1] == "shortest-first"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loads", [(2,), (0.5, 2)])
 def test_a_load_scales_the_arrivals(loads):
     plan = make_plan(load_experiment("jobs", study=TraceStudy(("best-fit",), loads, draws=0)))
@@ -80,6 +82,7 @@ def test_a_load_scales_the_arrivals(loads):
     assert last_arrivals == {49 * 70e6 / load for load in loads}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -116,7 +119,7 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
     assert {spec.run_id for spec in copied.selected} == {run.run_id for run in ksched.open_results("out").finished}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
     Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
     finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")

@@ -201,7 +201,7 @@ def test_results_of_something_else(folder: Path, ksched: Ksched) -> None:
     assert (code, "not a result directory" in text) == (2, True), text
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stranger_s_plugin_in_a_profile_is_compared_with_the_defaults(folder: Path) -> None:
     (folder / "mine").mkdir()
     (folder / "mine" / "policy.py").write_text(

@@ -197,6 +197,7 @@ def test_the_same_object_in_two_files_is_one_message(cli: Cli) -> None:
     assert explain(cli, "-f", "cluster.yaml").complains("Node node-a is given twice")
 
 
+@pytest.mark.slow
 def test_an_unknown_field_is_a_warning_only(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "odd.yaml").write_text(NODES + pod().replace("spec:", "spec:\n  nodeSelecter: {}"))
     said = explain(cli, file="odd.yaml")

@@ -127,6 +127,7 @@ def test_kube_scheduler_preempts_and_rejects_as_the_model_does():
     assert any("kube-scheduler --config" in idea for idea in ideas.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "keys", "message"),
     [

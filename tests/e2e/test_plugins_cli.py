@@ -28,6 +28,7 @@ class MyPolicy:
 '''
 
 
+@pytest.mark.slow
 def test_the_list_shows_every_installed_plugin_with_its_points_and_arguments(cli: Cli) -> None:
     said = cli("plugins", "list")
     assert said.code == 0

@@ -21,6 +21,7 @@ def enabled(shown: str, point: str) -> list[str]:
     return [entry["name"] for entry in plugins]
 
 
+@pytest.mark.slow
 def test_without_a_file_the_default_profile_is_shown(cli: Cli) -> None:
     said = cli("profile", "show")
     assert (said.code, said.err) == (0, "")
@@ -42,12 +43,14 @@ def test_without_a_file_the_default_profile_is_shown(cli: Cli) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_what_is_shown_is_a_profile_that_comes_to_the_same(cli: Cli, tmp_path: Path) -> None:
     shown = cli("profile", "show").out
     (tmp_path / "shown.yaml").write_text(shown)
     assert cli("profile", "show", "shown.yaml").out == shown
 
 
+@pytest.mark.slow
 def test_plugins_of_a_file_are_merged_into_the_default_ones(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "mine.py").write_text(
         "class Mine:\n    name = 'Mine'\n    def score(self, cycle, pod, nodes):\n        return nodes.rows * 0\n"
@@ -63,6 +66,7 @@ def test_plugins_of_a_file_are_merged_into_the_default_ones(cli: Cli, tmp_path: 
     assert yaml.safe_load(said.out)["profiles"][0]["plugins"]["score"]["enabled"][-1]["weight"] == 7
 
 
+@pytest.mark.slow
 def test_an_exported_policy_is_shown_like_the_policy(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "policy.yaml").write_text("plugins: [MostAllocated]\ndisable: [ImageLocality]\n")
     assert cli("profile", "export", "policy.yaml", "--kubernetes", "1.34", "-o", "out.yaml").code == 0
@@ -123,6 +127,7 @@ def test_a_bad_profile_is_one_message(what: str, cli: Cli, tmp_path: Path) -> No
     assert said.complains("bad.yaml", *complaint), said
 
 
+@pytest.mark.slow
 def test_a_profile_that_cannot_be_read_is_one_message(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "binary.yaml").write_bytes(b"\xff\xfa")
     assert cli("profile", "show", "nope.yaml").complains("nope.yaml", "No such file")
@@ -150,6 +155,7 @@ def test_what_init_writes_names_only_files_that_are_there(cli: Cli, tmp_path: Pa
         assert "traces/quickstart" not in text
 
 
+@pytest.mark.slow
 def test_init_never_overwrites(cli: Cli, tmp_path: Path) -> None:
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "notes.txt").write_text("mine")

@@ -68,6 +68,7 @@ def test_the_remaining_time_includes_overheads_but_not_as_progress(tmp_path):
     assert ends(output) == [125 + 80 + 80, 30, 125]
 
 
+@pytest.mark.slow
 def test_waiting_jobs_cost_no_attempts_and_keep_their_order(tmp_path):
     output = run(tmp_path, "ShortestJobFirst", [(0, 100, 1), (1, 0.5, 1), (2, 50, 1), (100.2, 1000, 1)])
     assert ends(output) == [100, 100.5, 150.5, 1150.5]
@@ -138,6 +139,7 @@ def test_easy_uses_an_idle_node_that_the_reservation_does_not_need(tmp_path):
     assert ends(run(tmp_path, "Backfill", [(0, 100, 3), (1, 10, 3), (2, 500, 1)], [{}] * 4)) == [100, 110, 502]
 
 
+@pytest.mark.slow
 def test_an_elastic_job_shrinks_for_another_and_grows_again(tmp_path):
     """Speed 1.5 until 100, speed 1 until 200, and then the remaining 150 s of work and two restarts at 1.5."""
     keys = {"run_time": {"scaling": {2: 1.5}}, "job_overheads": {"resize": "3s"}}
@@ -220,6 +222,7 @@ def test_two_jobs_take_turns_on_one_gpu(tmp_path):
     assert ends(run(tmp_path, FAIR, [(0, 400, 1)] * 2, [{"gpu_count": 1}], pod=gpu)) == [760, 800]
 
 
+@pytest.mark.slow
 def test_a_victim_is_stopped_for_its_device_although_the_total_would_do(tmp_path):
     shares = [{"t_submit": submit * S, "run_us": length * S} for submit, length in ((0, 100), (0, 200), (10, 5))]
     pods = [pod | {"gpu_count": 1, "gpu_milli": 600, "cpu_milli": 100.0} for pod in shares]

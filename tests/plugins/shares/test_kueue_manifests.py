@@ -96,6 +96,7 @@ def test_a_job_larger_than_its_quota_starts_no_pod(tmp_path):
     assert "ClusterQueue cq has too little free quota of cpu" in played.reasons
 
 
+@pytest.mark.slow
 def test_a_job_keeps_its_quota_for_later_pods_and_returns_what_the_last_leave(tmp_path):
     played = Played(tmp_path, *queues(2), job("a", 2, completions=3), job("b", 1))
     assert (played.starts("a"), played.starts("b")) == ([0, 0, 2], [2])

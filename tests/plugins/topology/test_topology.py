@@ -266,6 +266,7 @@ def test_backfilling_keeps_the_reserved_rack(tmp_path):
     assert [start for start, _ in found[2:]] == [100, 2, 110]
 
 
+@pytest.mark.slow
 def test_quota_and_topology_both_apply(tmp_path):
     groups = [{"flavors": [{"resources": [{"name": "cpu", "nominalQuota": 2}]}]}]
     queues = {"clusterQueues": {"all": {"resourceGroups": groups}}, "localQueues": {"*": "all"}}

@@ -134,6 +134,7 @@ def test_zero_is_not_false_and_null_is_not_missing() -> None:
     assert differs({"filter": {"P": {"n": None}}}, {"filter": {"P": {}}})
 
 
+@pytest.mark.slow
 def test_differences_are_laid_at_a_plugins_door(lines: list[dict[str, Any]]) -> None:
     line = copy.deepcopy(next(c for c in lines if "fit-least" in c["case"]["tags"]))
     node = next(iter(line["expect"]["scoreRaw"]["NodeResourcesFit"]))
@@ -167,6 +168,7 @@ def broken(line: dict[str, Any]) -> dict[str, Any]:
     return made
 
 
+@pytest.mark.slow
 def test_a_case_that_cannot_be_evaluated_is_a_disagreement_in_everything(lines: list[dict[str, Any]]) -> None:
     line = broken(lines[-1])
     result = check_case(line, RECORDED)
@@ -178,6 +180,7 @@ def test_a_case_that_cannot_be_evaluated_is_a_disagreement_in_everything(lines: 
     assert all(agreeing == 0 for _, agreeing in result.counts.values())
 
 
+@pytest.mark.slow
 def test_a_case_without_expectation_is_a_disagreement(lines: list[dict[str, Any]]) -> None:
     result = check_case({"case": lines[0]["case"]})
     assert not result.agrees
@@ -252,6 +255,7 @@ def test_a_recording_is_compared_with_the_version_that_it_is_of(file: str, versi
     assert f"simulated Kubernetes version {version}\n20 of 20 cases agree" in result.output
 
 
+@pytest.mark.slow
 def test_a_tag_selects(lines: list[dict[str, Any]], tmp_path: Path) -> None:
     file = write(tmp_path / "c.jsonl.gz", lines)
     result = CliRunner().invoke(app, [str(file), "--jobs", "1", "--tag", "gates"])

@@ -119,6 +119,7 @@ def test_each_run_gets_its_own_copy_of_an_instance():
     assert found.make(None).invert
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fragment", "weights"),
     [({}, {"BestFit": 1, "NodeResourcesFit": 1}), ({"score": {"FreeMemory": 3}}, {"BestFit": 1, "FreeMemory": 3})],

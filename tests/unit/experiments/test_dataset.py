@@ -69,6 +69,7 @@ def test_arrow_reads_only_the_parts_it_is_asked_for(store):
     assert (len(pods.files), one.num_rows) == (2, 50)
 
 
+@pytest.mark.slow
 def test_duckdb_reads_the_glob_and_joins(store):
     duckdb = pytest.importorskip("duckdb")
     rows = duckdb.sql(

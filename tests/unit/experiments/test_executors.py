@@ -100,6 +100,7 @@ def test_nothing_is_left_running_when_a_sweep_is_over(tmp_path):
     assert not any(process.is_alive() for process in processes)
 
 
+@pytest.mark.slow
 def test_a_run_says_what_its_identity_is_made_of(tmp_path):
     make_trace(tmp_path, [{}])
     plan, store = planned(experiment_file(tmp_path), tmp_path / "r")

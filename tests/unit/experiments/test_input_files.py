@@ -46,6 +46,7 @@ def test_the_content_counts_and_not_the_path(folder: Path) -> None:
     assert str(folder) not in str(run.config)
 
 
+@pytest.mark.slow
 def test_a_file_that_changes_before_the_run_is_noticed(folder: Path) -> None:
     run = planned(folder, "a.npz")
     assert simulate(run, lambda done, total: None).tables["pods"].num_rows == 2

@@ -41,6 +41,7 @@ def ids(made: Plan) -> dict[str, str]:
 POLICIES = {"default": {}, "mine": {"score": {"mine.py:Mine": 1}}}
 
 
+@pytest.mark.slow
 def test_cells_that_come_out_equal_are_one_run_without_the_axis_that_makes_no_difference(folder):
     axes = {
         "policy": {"default": {}, "free": {"score": {"FreeMemory": "${weight}", "NodeResourcesFit": 1}}},
@@ -54,11 +55,13 @@ def test_cells_that_come_out_equal_are_one_run_without_the_axis_that_makes_no_di
     assert [run["axes"] for run in made.to_json()["runs"]] == [run.spec.axes for run in made.runs]
 
 
+@pytest.mark.slow
 def test_a_run_shared_by_cells_is_selected_by_any_of_them(folder):
     axes = {"policy": {"default": {}, "free": {"score": {"FreeMemory": "${weight}"}}}, "weight": [1, 5]}
     assert [s.axes["policy"] for s in plan(folder, ("weight=5",), axes=axes).selected] == ["default", "free"]
 
 
+@pytest.mark.slow
 def test_an_edited_policy_file_makes_new_runs_of_its_policy_only(folder):
     before = ids(plan(folder, axes={"policy": POLICIES}))
     (folder / "mine.py").write_text(PLUGIN + "# a remark\n")
@@ -67,6 +70,7 @@ def test_an_edited_policy_file_makes_new_runs_of_its_policy_only(folder):
     assert before["mine"] != after["mine"]
 
 
+@pytest.mark.slow
 def test_an_edited_python_extender_makes_new_runs_of_the_policies_that_ask_it(folder, monkeypatch):
     extender = folder / "asked.py"
     extender.write_text("def ask(verb, args): return {}\n")
@@ -80,6 +84,7 @@ def test_an_edited_python_extender_makes_new_runs_of_the_policies_that_ask_it(fo
     assert before["extended"] != after["extended"]
 
 
+@pytest.mark.slow
 def test_names_and_places_are_no_part_of_a_run(folder, tmp_path_factory):
     before = plan(folder, name="one", axes={"policy": POLICIES})
     elsewhere = tmp_path_factory.mktemp("elsewhere")
@@ -115,6 +120,7 @@ def test_a_trace_nobody_asked_for_may_be_missing(folder):
         plan(folder, trace=None, axes={"trace": traces})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trace", ["quickstart", {"path": "quickstart"}, {"name": "quickstart"}], ids=str)
 def test_a_word_that_is_no_folder_is_the_name_of_a_trace(folder, trace):
     (run,) = plan(folder, trace=trace).runs
@@ -127,6 +133,7 @@ def test_a_wrong_path_to_a_trace_that_has_a_name_says_so(folder):
         plan(folder, trace={"path": "../traces/quickstart"})
 
 
+@pytest.mark.slow
 def test_very_many_runs_must_be_meant(folder, monkeypatch):
     monkeypatch.setattr(planning, "MANY_CELLS", 5)
     axes = {"seed": {"range": [1, 6]}}
@@ -180,6 +187,7 @@ def test_an_error_in_a_merged_fragment_points_at_the_axis_it_came_from(folder):
     assert "axes.net.values.slow.apiserver.wach" in str(caught.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "keys",
     [
@@ -198,6 +206,7 @@ def test_versions_of_kubernetes_are_compared_by_an_axis(keys, folder):
     assert versions == ["1.30", "1.36"]
 
 
+@pytest.mark.slow
 def test_a_version_at_the_top_holds_for_all_runs_and_belongs_to_their_identity(folder):
     made = {version: ids(plan(folder, kubernetes=version)) for version in ("1.30", "1.36", 1.36)}
     assert made["1.36"] == made[1.36] != made["1.30"]
@@ -208,6 +217,7 @@ def test_an_unknown_version_is_refused_with_its_line(folder):
         plan(folder, kubernetes="1.3")
 
 
+@pytest.mark.slow
 def test_a_plugin_that_a_version_lacks_is_left_out_in_that_version_alone(folder):
     policy = {"filter": ["EBSLimits"]}
     plan(folder, kubernetes="1.30", policy=policy)

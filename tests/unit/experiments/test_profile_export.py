@@ -111,6 +111,7 @@ def removals(value, path=()):
             yield where, smaller
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", VERSIONS)
 def test_named_policies_give_only_their_difference(version):
     assert smallest_configuration("MostAllocated", version) == HEAD | {"profiles": [MOST]}

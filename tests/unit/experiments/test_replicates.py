@@ -41,6 +41,7 @@ def test_a_separate_window_measures_exactly_its_jobs(run, options, expected):
         assert set(jobs["job"][measured]) == {f"j{number}" for number in numbers}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "replay", "expected"),
     [
@@ -96,6 +97,7 @@ def test_windows_are_suggested_only_for_enough_jobs(shape, expected):
     assert suggest_replicates(steady(*shape), 12) == (expected and {"windows": expected})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("shape", "draws", "seeds"),
     [((50,), None, 12), ((49,), None, 9), ((400, 0), None, 9), ((3001,), None, 12), ((400,), 0, 8), ((50,), 0, 1)],

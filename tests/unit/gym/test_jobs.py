@@ -48,10 +48,12 @@ def episode(env, choose=SHORTEST.choose, seed=1):
     return total, ends
 
 
+@pytest.mark.slow
 def test_gymnasium_accepts_it():
     check_env(make())
 
 
+@pytest.mark.slow
 def test_the_observation():
     env = make(window=5)
     state, info = env.reset(seed=1)
@@ -65,6 +67,7 @@ def test_the_observation():
     assert not state["jobs"][4].any()
 
 
+@pytest.mark.slow
 def test_a_short_window_prefers_the_jobs_that_fit():
     env = make(window=2)
     env.reset(seed=1)
@@ -72,6 +75,7 @@ def test_a_short_window_prefers_the_jobs_that_fit():
     assert env.job_names() == ["c", "d"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "invalid"), [(32, False), (0, True), (20, True), (-1, True)])
 def test_waiting_lasts_until_a_job_ends(action, invalid):
     env = make()
@@ -81,6 +85,7 @@ def test_waiting_lasts_until_a_job_ends(action, invalid):
     assert (info["time_s"], reward, info["invalid_action"]) == (100, -4 * 99 / 5, invalid)
 
 
+@pytest.mark.slow
 def test_the_return_is_the_mean_wait_of_the_same_policy_as_a_plugin():
     started = []
     episode(make(reward=lambda step: started.append(step.job) or 0))
@@ -107,6 +112,7 @@ def test_an_episode_does_not_depend_on_earlier_ones(estimates):
     assert estimates == "run-time" or first[0]["jobs"][0, 2] != second[0]["jobs"][0, 2]
 
 
+@pytest.mark.slow
 def test_the_mask_follows_the_nodes_that_the_scores_chose():
     nodes = pd.DataFrame({"name": ["n0", "n1"], "cpu": [8, 4], "mem_gb": 16})
     jobs = pd.DataFrame({"job": ["a", "b"], "submit": 0, "cpu": [2, 8], "mem_gb": 1, "run": 100})
@@ -138,6 +144,7 @@ def test_delaying_a_service_does_not_pay(reward, horizon):
     assert episode(env, services_last)[0] < 5 * episode(env, lambda state, mask: mask.argmax())[0] < 0
 
 
+@pytest.mark.slow
 def test_refusing_a_job_does_not_pay():
     def never_b(state, mask):
         return np.append(mask[:-1] & (state["jobs"][:, 3] < 1), True).argmax()
@@ -145,6 +152,7 @@ def test_refusing_a_job_does_not_pay():
     assert episode(make(reward="job_wait_mean"), never_b)[0] < 10 * episode(make())[0]
 
 
+@pytest.mark.slow
 def test_a_horizon_truncates():
     assert episode(make(replay={"horizon": "40s"}))[1] == [False, True]
 
@@ -156,6 +164,7 @@ class ReadsConditions:
         assert pod.job != "c" or pod.pod.status.container_statuses is not self
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["node", "job"])
 def test_an_episode_moves_to_the_full_model_when_a_plugin_needs_it(action):
     def first(state, mask):
@@ -179,6 +188,7 @@ def test_an_abandoned_episode_is_freed():
     assert run() is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reward", "action", "message"),
     [("waiting", None, "from 0 to 32"), (None, 0, "a metric or a function"), (lambda step: "x", 0, "returned 'x'")],
@@ -188,6 +198,7 @@ def test_an_action_or_reward_that_is_no_number_is_refused(reward, action, messag
         episode(make(reward=reward), lambda state, mask: action)
 
 
+@pytest.mark.slow
 def test_a_plugin_that_ignores_the_mask_fails():
     class Last(JobChooser):
         name = "Last"
@@ -215,6 +226,7 @@ def test_wrong_arguments(keys, message):
         make(**keys)
 
 
+@pytest.mark.slow
 def test_a_truncated_step_observes_the_jobs_at_the_horizon():
     env = make(replay=REPLAY | {"horizon": "40s"}, window=4)
     (state, info), ends = env.reset(seed=1), (False, False)
@@ -228,6 +240,7 @@ def test_a_truncated_step_observes_the_jobs_at_the_horizon():
     assert state["cluster"] == pytest.approx([0, 14 / 16, 1, 3 / 7, math.log1p(11) / longest])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [{}, {"candidates": 2}, {"cluster": {"full_model": True}}], ids=str)
 def test_a_truncated_step_observes_the_nodes_at_the_horizon(keys):
     env = ksched.gym.make(JOBS[:2], nodes=NODES, replay={"horizon": "40s"}, **keys)
@@ -237,6 +250,7 @@ def test_a_truncated_step_observes_the_nodes_at_the_horizon(keys):
     assert state["nodes"][0, :2].tolist() == [0.5, 15 / 16] and state["pod"][:2].tolist() == [1, 1 / 16]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["node", "job"])
 def test_a_horizon_may_find_the_cluster_empty(action):
     jobs = JOBS[:2].assign(submit=[0, 500])
@@ -247,6 +261,7 @@ def test_a_horizon_may_find_the_cluster_empty(action):
     assert (state["nodes"][0] if action == "node" else state["cluster"])[:2].tolist() == [1, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["node", "job"])
 @pytest.mark.parametrize("copied", [copy.deepcopy, lambda env: pickle.loads(pickle.dumps(env))], ids=["deep", "pickle"])
 def test_a_copy_continues_the_episode_by_itself(action, copied):

@@ -41,6 +41,7 @@ def run_of(folder, policy="default"):
     return find_run(folder, axes={"policy": policy})
 
 
+@pytest.mark.slow
 def test_counted_rows_are_the_full_table_with_repeats_folded(results):
     folded, latest = [], {}
     for row in run_of(results[0]).rows("decisions"):
@@ -56,6 +57,7 @@ def test_counted_rows_are_the_full_table_with_repeats_folded(results):
         assert run_of(results[0]).rows(table) == run_of(results[1]).rows(table)
 
 
+@pytest.mark.slow
 def test_only_the_long_table_suggests_counting(results):
     suggested = ["decisions: counted" in str(run_of(folder).facts.get("warnings")) for folder in results]
     assert suggested == [True, False]

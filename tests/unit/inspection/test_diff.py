@@ -54,6 +54,7 @@ def test_the_first_decisions_that_differ_are_shown_with_state_and_scores(results
     assert json.loads(json.dumps(found.to_json()))["decisions"][0]["b"]["node"] == first.b.node
 
 
+@pytest.mark.slow
 def test_a_run_does_not_differ_from_itself(results: Path) -> None:
     run = find_run(results, axes={"policy": "moody"})
     found = diff(run.folder, run.folder)
@@ -104,6 +105,7 @@ BAD = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", BAD)
 def test_a_selection_that_means_no_run_is_an_input_error(case: str, results: Path) -> None:
     a, b, message = BAD[case]

@@ -103,6 +103,7 @@ BAD_PLACES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", BAD_PLACES)
 def test_a_place_that_is_not_there_is_an_input_error(case: str, results: Path) -> None:
     where, message = BAD_PLACES[case]
@@ -121,6 +122,7 @@ def test_a_finished_session_cannot_be_stepped_but_can_go_back(results: Path) -> 
     assert session.run_to(decision=0).pod == tables["decisions"]["pod"][0]
 
 
+@pytest.mark.slow
 def test_nodes_and_pending_show_the_state_of_the_moment(results: Path) -> None:
     session = open_run(results, policy="default", seed=1)
     assert session.nodes["cpu_milli_free"].tolist() == [2000, 2000, 2000]
@@ -165,6 +167,7 @@ BAD_WHAT_IFS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", BAD_WHAT_IFS)
 def test_a_what_if_that_makes_no_sense_is_an_input_error(case: str, results: Path) -> None:
     tried, message = BAD_WHAT_IFS[case]
@@ -175,6 +178,7 @@ def test_a_what_if_that_makes_no_sense_is_an_input_error(case: str, results: Pat
 # -- which run ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_runs_are_found_by_id_by_folder_and_by_axes(results: Path) -> None:
     by_axes = find_run(results, axes={"policy": "free", "seed": 2})
     assert find_run(results, by_axes.run_id[:6]).run_id == by_axes.run_id
@@ -191,6 +195,7 @@ BAD_RUNS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", BAD_RUNS)
 def test_a_run_that_is_not_meant_clearly_is_an_input_error(case: str, results: Path) -> None:
     selection, message = BAD_RUNS[case]

@@ -199,6 +199,7 @@ def test_summary_marks_less_work():
     assert list(table.columns) == ["job_wait_mean"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "error"), [("sys.exit()", InputError), ("raise KeyboardInterrupt", KeyboardInterrupt)]
 )

@@ -88,6 +88,7 @@ KUBECTL_LIST = {
 }
 
 
+@pytest.mark.slow
 def test_what_kubectl_prints_comes_back_as_equal_data(tmp_path):
     for name, text in (("a.yaml", yaml.safe_dump(KUBECTL_LIST)), ("b.json", json.dumps(KUBECTL_LIST))):
         file = tmp_path / name

@@ -497,6 +497,7 @@ def test_a_long_list_of_errors_is_cut():
     assert len(str(error.value)) < 5000
 
 
+@pytest.mark.slow
 def test_hostile_names_are_judged_quickly():
     start = time.process_time()
     for text in ("a" * 200_000, "a-" * 100_000, "-" * 100_000, "a." * 100_000):

@@ -94,6 +94,7 @@ def test_the_command_prints_where_pods_were_and_names_the_picture(file, tmp_path
     assert (tmp_path / "some.svg").read_text().startswith("<svg")
 
 
+@pytest.mark.slow
 def test_a_machine_that_fails_is_marked_from_the_first_moment(tmp_path):
     path = tmp_path / "dies.yaml"
     path.write_text("nodes: 2\nfor: 4m\nfaults: {schedule: [{at: 1m, for: 2m, node_crash: {node: n0}}]}\n")

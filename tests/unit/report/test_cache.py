@@ -21,6 +21,7 @@ def results(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_an_unchanged_report_is_kept_whatever_the_clock_says(results: Path) -> None:
     for path in results.rglob("*"):
         os.utime(path, (0, 0))
@@ -35,6 +36,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("file", "text"), CHANGES.values(), ids=CHANGES)
 def test_a_changed_one_is_drawn_again(results: Path, file: str, text: str) -> None:
     (results / file).parent.mkdir(exist_ok=True)

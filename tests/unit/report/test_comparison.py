@@ -56,6 +56,7 @@ PLANTED = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "name", "part", "verdict", "n"), PLANTED)
 def test_planted_differences_are_found(
     found: Comparison, policy: str, name: str, part: str, verdict: str, n: int
@@ -68,6 +69,7 @@ def test_planted_differences_are_found(
         assert told["relative"] == pytest.approx(100 * told["diff"] / told["baseline"])
 
 
+@pytest.mark.slow
 def test_a_pair_needs_both_runs(found: Comparison) -> None:
     """best-fit failed on seed 44: eight pairs, and the baseline's mean is over these eight only."""
     told = row(found, "best-fit", "scheduled_pods")
@@ -76,6 +78,7 @@ def test_a_pair_needs_both_runs(found: Comparison) -> None:
     assert found.unpaired == (Mentions("demo", "seed 44", "best-fit"),)
 
 
+@pytest.mark.slow
 def test_waits_are_compared_on_the_pods_both_policies_scheduled(found: Comparison, timed: Path) -> None:
     told = row(found, "free-memory", "pending_mean")
     results = open_results(timed)
@@ -176,6 +179,7 @@ def test_an_unknown_primary_metric_is_one_message(small: Path, name: str, messag
     assert message in str(caught.value)
 
 
+@pytest.mark.slow
 def test_a_relative_difference_has_the_interval_of_a_ratio(found: Comparison) -> None:
     told = row(found, "free-memory", "pending_p99")
     pairs = found.pairs.query("policy == 'free-memory' and metric == 'pending_p99'")
@@ -285,6 +289,7 @@ def test_metrics_named_in_the_experiment_file_are_relative_to_it(small: Path, tm
     assert compare(open_results(results)).mean("default", "demo", "pods_of") == 400
 
 
+@pytest.mark.slow
 def test_pairs_hold_the_differences_behind_a_row(found: Comparison) -> None:
     for name in ("scheduled_pods", "pending_p95"):
         told = row(found, "best-fit", name)
@@ -293,6 +298,7 @@ def test_pairs_hold_the_differences_behind_a_row(found: Comparison) -> None:
         assert np.mean(list(differences.values())) == pytest.approx(told["diff"])
 
 
+@pytest.mark.slow
 def test_pods_served_by_one_policy_only_are_counted(found: Comparison, timed: Path) -> None:
     counted = found.overlap.set_index(["policy", "seed"]).loc[("free-memory", "43")]
     results = open_results(timed)
@@ -305,6 +311,7 @@ def test_pods_served_by_one_policy_only_are_counted(found: Comparison, timed: Pa
     assert counted["scheduled_there_only"] == (~scheduled & there).sum() > 0
 
 
+@pytest.mark.slow
 def test_what_never_ran_is_weighed_by_its_demand(found: Comparison, timed: Path) -> None:
     pods = open_results(timed).table("pods", policy="free-memory", seed="43")
     told = found.censoring.set_index(["policy", "seed"]).loc[("free-memory", "43")]
@@ -313,6 +320,7 @@ def test_what_never_ran_is_weighed_by_its_demand(found: Comparison, timed: Path)
     assert told["never_scheduled_cpu"] == pytest.approx(missed["cpu_milli"].sum() / pods["cpu_milli"].sum())
 
 
+@pytest.mark.slow
 def test_the_summary_is_over_seeds(found: Comparison) -> None:
     summary = found.summary()
     mine = summary[(summary["policy"] == "best-fit") & (summary["metric"] == "scheduled_pods")].iloc[0]
@@ -321,6 +329,7 @@ def test_the_summary_is_over_seeds(found: Comparison) -> None:
     assert not math.isnan(mine["sd"])
 
 
+@pytest.mark.slow
 def test_overlap_counts_pods_on_other_nodes(found: Comparison) -> None:
     overlap = found.overlap.groupby("policy")[["common", "moved"]].sum()
     assert overlap.loc["default-again", "moved"] == 0

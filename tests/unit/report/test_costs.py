@@ -102,6 +102,7 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
     assert found.mean("default", "demo", "startup_p99") > 20
 
 
+@pytest.mark.slow
 def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) -> None:
     (lost,) = costs.interruptions_section(found, "demo").sentences
     first, second = control_plane.section(found, "demo").sentences
@@ -111,6 +112,7 @@ def test_a_sentence_says_how_much_later_pods_start_and_why(found: Comparison) ->
     assert "of it is pulling images and 3.0" in second
 
 
+@pytest.mark.slow
 def test_bars_are_the_phases_and_the_slowest_pods_have_a_panel(found: Comparison) -> None:
     bars = control_plane.start_up(found, "demo").set_index(["policy", "panel", "phase"])["seconds"]
     queue, rest, slowest = dict.fromkeys(bars.index.get_level_values("panel"))
@@ -119,22 +121,26 @@ def test_bars_are_the_phases_and_the_slowest_pods_have_a_panel(found: Comparison
     assert bars["packing", slowest, "pull"] == pytest.approx(142)
 
 
+@pytest.mark.slow
 def test_requests_are_summed_and_writes_weighed(found: Comparison) -> None:
     seconds = found.censoring["horizon_s"].mean()
     assert found.mean("default", "demo", "api_requests") == pytest.approx(10 * seconds, rel=0.05)
     assert found.mean("default", "demo", "etcd_write_mean") == pytest.approx(0.004)
 
 
+@pytest.mark.slow
 def test_load_is_per_second_however_long_the_samples_are(found: Comparison) -> None:
     means = control_plane.time_series(found, "demo").groupby("panel", sort=False)["value"].mean()
     assert means.tolist() == pytest.approx([10, 4, 3], rel=0.02)
 
 
+@pytest.mark.slow
 def test_lost_requests_have_no_latency(found: Comparison) -> None:
     means = traffic.time_series(found, "demo").groupby("panel", sort=False)["value"].mean()
     assert means.tolist() == pytest.approx([25, 5, 0.75], rel=0.02)
 
 
+@pytest.mark.slow
 def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
     marked = collect_marks(found, "demo")
     assert marked["fault"].tolist() == ["zone_outage zone-b", "etcd_crash member 2 (1 of 3 seeds)"]

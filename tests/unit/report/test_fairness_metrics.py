@@ -156,6 +156,7 @@ def test_deadlines_after_the_end_of_the_run_do_not_count():
     assert value("deadline_misses", run)[""] == pytest.approx(200 / 3)
 
 
+@pytest.mark.slow
 def test_without_submitters_there_is_nothing_by_user():
     run = run_of(("j", 0, 10, 30, 2))
     assert value("waiting_by_user_mean", run) == value("share_by_user", run) == value("jain_index", run) == {}

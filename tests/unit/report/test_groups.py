@@ -83,5 +83,6 @@ def test_the_section_says_what_is_held_and_draws_the_timeline(compared: Comparis
     assert phases[phases["group"] == "b"]["phase"].unique().tolist() == [groups.PHASES[0]]
 
 
+@pytest.mark.slow
 def test_there_is_no_section_without_groups(found: Comparison) -> None:
     assert groups.section(found, "demo") is None

@@ -124,11 +124,13 @@ def test_every_metric_of_pods_and_samples_is_tested_by_hand_and_all_are_explaine
     assert all(len(m.meaning) > 30 for m in all_metrics().values())
 
 
+@pytest.mark.slow
 def test_makespan_is_known_once_every_pod_was_scheduled_and_ended() -> None:
     assert value("makespan", run_of(failed=False)) == 94
     assert math.isnan(value("makespan", run_of(failed=False, unfinished=True)))
 
 
+@pytest.mark.slow
 def test_a_replay_without_time_has_no_times_and_weighs_arrivals_alike() -> None:
     run = run_of(timed=False)
     for name in ("pending_mean", "pending_p95", "pending_censored", "completion_mean", "completion_p95", "makespan"):
@@ -184,6 +186,7 @@ def test_an_infinite_value_is_a_failure() -> None:
         metric("m", title="M", unit="")(lambda run: math.inf)(run_of())
 
 
+@pytest.mark.slow
 def test_a_job_ends_with_its_last_pod_and_counts_when_all_of_them_ended() -> None:
     run = run_of(workload=list("aabcc"), index=[0, 1, 0, 0, 1])  # pod 4, of c, never ran
     # a: created at 0, ended at 32; b: 20 to 53
@@ -191,6 +194,7 @@ def test_a_job_ends_with_its_last_pod_and_counts_when_all_of_them_ended() -> Non
     assert value("job_completion_p95", run) == pytest.approx(32.95)
 
 
+@pytest.mark.slow
 def test_failed_and_preempted_pods_are_counted_by_outcome() -> None:
     run = run_of(outcome=["failed", "preempted", "evicted", "scheduled", "pending"], reason=["NodeLost", *[None] * 4])
     assert (value("failed_pods", run), value("preempted_pods", run)) == (1, 1)
@@ -198,6 +202,7 @@ def test_failed_and_preempted_pods_are_counted_by_outcome() -> None:
     assert value("scheduled_pods", run) == 3
 
 
+@pytest.mark.slow
 def test_a_pod_that_was_stopped_and_the_one_that_took_its_place_are_one_scheduled_pod() -> None:
     outcome = ["preempted", *["scheduled"] * 3, "pending"]
     run = run_of(outcome=outcome)

@@ -55,6 +55,7 @@ def test_many_maps_get_coarser_and_too_many_are_left_out() -> None:
     assert _size(1000) is None
 
 
+@pytest.mark.slow
 def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparison, timed: Path) -> None:
     use = node_use.node_use(found, "demo", "cpu")
     assert (use.seed, use.timed, len(use.labels)) == ("42", True, 20)

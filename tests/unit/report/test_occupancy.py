@@ -10,6 +10,7 @@ from ksched.report import all_metrics
 from .fabricated import small_run
 
 
+@pytest.mark.slow
 def test_states_follow_nodes_that_leave_and_rejoin():
     rng = np.random.default_rng(1)
     lifetimes = [("a", 0, 100, 9000), ("b", 10, 40, 7000), ("b", 60, 100, 11_000)]

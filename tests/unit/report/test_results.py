@@ -60,6 +60,7 @@ def by_workload(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_an_axis_called_like_a_column_is_told_apart_from_it(by_workload: Path) -> None:
     results = open_results(by_workload)
     assert results.axis_columns == {"policy": "policy", "workload": "axis_workload", "makespan": "makespan"}
@@ -80,6 +81,7 @@ def test_an_axis_called_like_a_metric_is_told_apart_from_it(by_workload: Path) -
     assert both[["makespan", "workload"]].to_numpy().tolist() == [["1", "x"], ["1", "y"]]
 
 
+@pytest.mark.slow
 def test_the_runs_of_a_data_set_can_be_joined_with_its_tables(by_workload: Path) -> None:
     store = ResultStore(by_workload)
     (by_workload / "partial").mkdir()

@@ -46,6 +46,7 @@ def test_a_function_in_the_list_is_a_section_of_the_page(
     }
 
 
+@pytest.mark.slow
 def test_a_metric_table_is_empty_where_no_run_has_the_metric(found: Comparison) -> None:
     assert metric_table(found, "demo", ["cost", "no_such_metric"]) == []
     (table,) = metric_table(found, "demo", ["imbalance_mean"])

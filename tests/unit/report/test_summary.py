@@ -83,6 +83,7 @@ def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metr
     assert separating_column(replace(comparison, declared=False)).metric == "pending_mean"
 
 
+@pytest.mark.slow
 def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
     values = {"default": (range(10, 16), range(5, 11)), "other": ([8] * 6, [6, 5, 8, 7, 10, 9])}
     comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
@@ -118,6 +119,7 @@ def around(mean: float, spread: float = 0.1, seeds: int = 8) -> list[float]:
     return [mean + STEADY[i % 8] + spread * math.sin(7 * mean + i) for i in range(seeds)]
 
 
+@pytest.mark.slow
 def test_the_finding_names_the_best_policy_its_gain_and_its_price() -> None:
     comparison = invented(
         {
@@ -151,6 +153,7 @@ def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None
     assert "behind" not in text
 
 
+@pytest.mark.slow
 def test_holm_is_named_only_for_a_lead_that_the_correction_made_insignificant() -> None:
     values = {"default": [100] * 6, "near": range(103, 109), "noisy": [90, 101, 115] * 2}  # p = 0.031 for near
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
@@ -163,6 +166,7 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
     assert all(fact in text for fact in ("No policy", "default", "same does equally"))
 
 
+@pytest.mark.slow
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102] * 2, "wild": [5, 20, 5, 20, 10, 130], "steady": [60, 61, 62.1] * 2}
     text = summary.finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
@@ -206,6 +210,7 @@ def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: flo
                 assert text.startswith("No policy does better than default"), case
 
 
+@pytest.mark.slow
 def test_many_workloads_are_counted_and_what_is_not_sure_is_called_so() -> None:
     def workload(gain: float, spread: float) -> dict:
         other = [v - gain + spread * math.sin(9 * i) for i, v in enumerate(around(100))]
@@ -387,6 +392,7 @@ def test_what_the_seeds_vary(runs: list[Fingerprint], changing: list[str]) -> No
     assert seed_variation(runs) == changing
 
 
+@pytest.mark.slow
 def test_reasons_are_averaged_over_all_runs_of_a_policy(found: Comparison) -> None:
     comparison = found
     table = unscheduled_table(comparison, "demo")

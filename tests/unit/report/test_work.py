@@ -64,6 +64,7 @@ def test_ending_sooner_beside_a_service_is_not_less_work():
     assert behind([RUNNING, SMALL], [RUNNING, VERY_LATE | {"t_finished_us": 901}], ends=(1, 901)) == ""
 
 
+@pytest.mark.slow
 def test_without_times_gpus_count_before_pods():
     one, four = {"gpu_milli": 1000}, {"gpu_milli": 4000}
     assert behind([one, one, four | NEVER], [one | NEVER, one | NEVER, four], timed=False) == "a"
@@ -74,6 +75,7 @@ def waits(**means: float) -> dict:
     return {policy: {"pending_mean": [mean * (1 + i / 100) for i in range(6)]} for policy, mean in means.items()}
 
 
+@pytest.mark.slow
 def test_a_gain_from_less_work_is_incomparable_in_either_direction():
     found = invented(waits(base=100, lazy=1, good=50), work={"lazy": Work(0.5, 0.5)})
     assert list(found.frame["verdict"]) == ["incomparable", "better"]
@@ -90,6 +92,7 @@ def test_nobody_leads_if_each_did_less_than_the_other():
     assert "No winner" in summary.finding(found)
 
 
+@pytest.mark.slow
 def test_less_work_ranks_last():
     found = invented({name: waits(base=100, lazy=1, good=50) for name in "abcde"}, work={"lazy": Work(0.5, 0.5)})
     assert list(ranks(found, WAIT).policies) == ["good", "base", "lazy"]

@@ -76,6 +76,7 @@ def test_an_edit_makes_another_run_where_the_run_executes_it(edited: str, change
     assert (run_sources(read) != run_sources()) == changes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("statement", ["from ksched.testing import make_pod", "import ksched\nksched.check_plugin"])
 def test_what_a_plugin_alone_imports_from_ksched_is_part_of_the_plugin(tmp_path: Path, statement: str) -> None:
     (tmp_path / "policy.py").write_text(statement + "\n")

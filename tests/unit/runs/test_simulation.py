@@ -20,6 +20,7 @@ from tests.unit.messages import Mentions, pattern
 TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us")
 
 
+@pytest.mark.slow
 def test_a_job_runs_for_its_time(tmp_path):
     make_trace(tmp_path, [{"t_submit": 5 * S, "run_us": 10 * S}])
     output = run_one(tmp_path, {"mode": "timestamp"})
@@ -31,6 +32,7 @@ def test_a_job_runs_for_its_time(tmp_path):
     assert output.pending_time_meaningful
 
 
+@pytest.mark.slow
 def test_a_second_job_waits_until_the_first_has_left(tmp_path):
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
     output = run_one(tmp_path, {"mode": "timestamp"})
@@ -52,6 +54,7 @@ def test_a_second_job_waits_until_the_first_has_left(tmp_path):
     assert columns(output, "events", "t_us", "reason", "message", "count") == [(1 * S, "FailedScheduling", message, 1)]
 
 
+@pytest.mark.slow
 def test_pods_that_can_never_run_end_the_run_as_censored(tmp_path):
     make_trace(tmp_path, [{}, {"cpu_milli": 2000.0}])
     output = run_one(tmp_path, {"mode": "timestamp"})
@@ -62,6 +65,7 @@ def test_pods_that_can_never_run_end_the_run_as_censored(tmp_path):
     assert output.t_end_us == 370 * S  # the last departure, and time for the scheduler's periodic retry
 
 
+@pytest.mark.slow
 def test_a_horizon_cuts_the_run(tmp_path):
     make_trace(tmp_path, [{}, {"t_submit": 8 * S}, {"t_submit": 60 * S}])
     output = run_one(tmp_path, {"mode": "timestamp", "horizon": "12s"})
@@ -72,6 +76,7 @@ def test_a_horizon_cuts_the_run(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_a_service_is_deleted_at_its_end_and_frees_its_node(tmp_path):
     service = {"run_us": None, "t_end": 20 * S}
     make_trace(tmp_path, [service, service | {"t_submit": 2 * S, "t_end": 50 * S}], service=True)
@@ -82,6 +87,7 @@ def test_a_service_is_deleted_at_its_end_and_frees_its_node(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_a_service_without_end_does_not_keep_the_run_going(tmp_path):
     make_trace(tmp_path, [{"run_us": None}], service=True)
     output = run_one(tmp_path, {"mode": "timestamp"})
@@ -89,6 +95,7 @@ def test_a_service_without_end_does_not_keep_the_run_going(tmp_path):
     assert output.t_end_us == 0
 
 
+@pytest.mark.slow
 def test_bare_pods_instead_of_workloads(tmp_path):
     make_trace(tmp_path, [{"workload_id": 0, "index": i, "run_us": (i + 1) * S} for i in range(2)], [{"count": 2}])
     output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods"})
@@ -98,12 +105,14 @@ def test_bare_pods_instead_of_workloads(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_indexed_pods_of_a_job_run_each_for_their_own_time(tmp_path):
     make_trace(tmp_path, [{"workload_id": 0, "index": i, "run_us": (i + 1) * S} for i in range(3)], [{"count": 3}])
     output = run_one(tmp_path, {"mode": "timestamp"})
     assert sorted(columns(output, "pods", "index", "t_finished_us")) == [(0, 1 * S), (1, 2 * S), (2, 3 * S)]
 
 
+@pytest.mark.slow
 def test_inflate_gives_up_what_does_not_fit_and_never_lets_go(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 400.0}] * 4)
     output = run_one(tmp_path, {"mode": "inflate", "resource": "cpu", "ratio": 1.6})

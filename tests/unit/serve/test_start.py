@@ -24,6 +24,7 @@ def get(handler: RequestHandler, path: str, after: float = 0) -> Any:
     return json.loads(asyncio.run(handler.answer(Request("GET", f"/api/v1/{path}", {}))).encoded())
 
 
+@pytest.mark.slow
 def test_it_has_the_system_namespaces(handler: RequestHandler) -> None:
     names = {item["metadata"]["name"] for item in get(handler, "namespaces")["items"]}
     assert names >= {"default", "kube-system", "kube-public", "kube-node-lease"}

@@ -48,6 +48,7 @@ def test_batch_tasks_wait_for_those_in_their_names(tmp_path: Path) -> None:
     assert made.nodes.column("rack").to_pylist() == ["7", "8"]
 
 
+@pytest.mark.slow
 def test_batch_instances_of_some_hours_with_attempts_and_machines(tmp_path: Path) -> None:
     made = read("alibaba-2018", tmp_path, BATCH, "instances@0-1")
     assert rows(made, "index", "attempt", "t_submit", "run_us", "cpu_milli", "node_id", "end_state") == [
@@ -99,6 +100,7 @@ def test_tasks_of_2017_from_creation_to_their_last_change(tmp_path: Path) -> Non
     assert made.nodes.column("memory_b").to_pylist() == [50 * 2**30, 100 * 2**30]
 
 
+@pytest.mark.slow
 def test_instances_of_2017_by_their_last_try(tmp_path: Path) -> None:
     made = read("alibaba-2017", tmp_path, DAY, "instances")
     assert rows(made, "t_submit", "t_start", "run_us", "node_id") == [
@@ -107,6 +109,7 @@ def test_instances_of_2017_by_their_last_try(tmp_path: Path) -> None:
     assert sorted(made.manifest.drops.items()) == [(Mentions("earlier tries"), 1), (Mentions("job", "name"), 1)]
 
 
+@pytest.mark.slow
 def test_tables_of_one_name_are_told_apart_by_their_rows(tmp_path: Path) -> None:
     both = {f"{year}/{name}": text for year, files in (("a", BATCH), ("b", DAY)) for name, text in files.items()}
     assert read("alibaba-2018", tmp_path, both, "tasks").nodes.num_rows == 2

@@ -58,6 +58,7 @@ def test_a_file_that_is_no_database_is_named(tmp_path: Path) -> None:
     assert caught.value.where == str(path)
 
 
+@pytest.mark.slow
 def test_buckets_of_vm_sizes_are_counted_where_they_are_open(tmp_path: Path) -> None:
     path = tmp_path / "vmtable.csv"
     rows = ("a,s,d,0,600,99,5,50,Unknown,4,32", "b,s,d,300,2591700,99,5,50,Interactive,>24,>64")

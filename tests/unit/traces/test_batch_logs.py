@@ -69,6 +69,7 @@ def test_pbs_records_that_were_broken_inside_a_field(tmp_path, width):
         read(tmp_path, f"{record[:width]}\n{record[width:]}")
 
 
+@pytest.mark.slow
 def test_a_folder_of_daily_logs_names_the_file_of_a_bad_cell(tmp_path, monkeypatch):
     (folder := tmp_path / "accounting").mkdir()
     (folder / "20260302.gz").write_bytes(gzip.compress((ended("1.s") + ended("2.s")).encode()))

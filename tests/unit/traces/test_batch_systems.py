@@ -77,6 +77,7 @@ def test_lsf_ends_at_the_event_and_not_at_the_deadline():
     assert totals(from_jobs([job])) == [(1, 8, 0, 0, 30)]
 
 
+@pytest.mark.slow
 def test_alibaba_counts_in_percent():
     task = {"job_name": "j", "task_name": "t", "start_time": 10, "end_time": 40, "plan_cpu": 200}
     assert totals(from_jobs([task | {"instance_num": 3, "plan_mem": 0.39}])) == [(3, 6, 0, 0, 30)]
@@ -225,6 +226,7 @@ SLURM_ROW = {"id_job": 1, "time_submit": T, "time_start": T + 5, "time_end": T +
 SLURM_ROW |= {"nodes_alloc": 2, "cpus_req": 4, "timelimit": 10, "deleted": 0}
 
 
+@pytest.mark.slow
 def test_slurms_database_has_numbered_resources_and_states():
     jobs = [
         SLURM_ROW | {"tres_alloc": "1=8,2=4096,4=2,1001=2", "mem_req": 9.22337e18},

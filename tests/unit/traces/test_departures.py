@@ -133,6 +133,7 @@ EVIDENCE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "events", "expected"), EVIDENCE.values(), ids=EVIDENCE)
 def test_a_departure_is_classified_by_its_evidence(history, first, events, expected):
     assert departures(history(*started(0, first), *events)) == expected
@@ -159,6 +160,7 @@ def reasons(tables, name):
 CONSOLIDATED = [tainted(100, REMOVING), evicted(110, JOB), deleted(200)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("long", "events", "expected", "left"),
     [
@@ -184,6 +186,7 @@ def test_a_departure_treats_the_pods_of_the_replay_alike(history, long, events, 
     assert left_at(tables) == [left]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["drained without reasons", "a job moved, under a finalizer", "failed and returned"])
 def test_a_replay_with_the_recorded_placement_has_the_recorded_restart(history, case):
     again = JOB | {"metadata": JOB["metadata"] | {"name": "j-2", "uid": "j-2", "creationTimestamp": stamp(410)}}
@@ -217,6 +220,7 @@ def test_a_flavor_splits_a_pool(history):
     assert [pool.nodes for pool in scaled_pools(history(*events))] == [["b"], ["c"]]
 
 
+@pytest.mark.slow
 def test_a_budget_holds_a_drained_node_until_a_replacement_runs(history):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "w", "namespace": "ml"}}
     budget["spec"] = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}
@@ -243,6 +247,7 @@ def autoscaled(history):
     return history(*events)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "edits", [{"nodes": "50%"}, {"nodes": "200%"}, {"load": 2}, {"from": "150s"}, {"resample": "days"}]
 )
@@ -252,12 +257,14 @@ def test_edits_keep_the_departures(autoscaled, edits):
     assert [pool.start_up_s for pool in scaled_pools(edited)] == [90]
 
 
+@pytest.mark.slow
 def test_a_group_copies_the_machine_and_not_its_state(autoscaled):
     scaling = {"scaler": "cluster-autoscaler", "groups": {"g": {"like": "a0", "max": 3}}}
     jobs = ksched.start_trace(autoscaled, cluster={"autoscaling": scaling}).finish()["jobs"]
     assert jobs["state"].tolist() == ["completed"] * 5
 
 
+@pytest.mark.slow
 def test_the_simulated_autoscaler_reproduces_the_recorded_node_hours(autoscaled, tmp_path):
     assert recorded_autoscaler(autoscaled) == "cluster-autoscaler"
     modes = {"replayed": {}, "simulated": {"recorded": True}}
@@ -277,6 +284,7 @@ def test_the_simulated_autoscaler_reproduces_the_recorded_node_hours(autoscaled,
     assert hints == {"replayed": True, "simulated": False}
 
 
+@pytest.mark.slow
 def test_recorded_groups_take_overrides_and_another_autoscaler(autoscaled):
     scaling = {"recorded": True, "scaler": "karpenter", "overrides": {"a": {"max": 2, "price": 3}}}
     tables = ksched.start_trace(autoscaled, cluster={"autoscaling": scaling}).finish()
@@ -287,6 +295,7 @@ def test_recorded_groups_take_overrides_and_another_autoscaler(autoscaled):
         ksched.start_trace(autoscaled, cluster={"autoscaling": scaling | {"overrides": {"b": {}}}})
 
 
+@pytest.mark.slow
 def test_a_smaller_machine_can_take_the_name_of_a_node_that_still_runs_a_job(history):
     small = node("a", 300)
     small["status"]["allocatable"]["cpu"] = "1"
@@ -295,6 +304,7 @@ def test_a_smaller_machine_can_take_the_name_of_a_node_that_still_runs_a_job(his
     assert jobs[["state", "restarts"]].to_numpy().tolist() == [["completed", 0]]
 
 
+@pytest.mark.slow
 def test_karpenter_gets_a_group_per_zone_beside_fixed_nodes_and_daemons(history):
     events = [*started(0, AGENT), *started(0, JOB), finished(2000, JOB)]
     for zone in "xy":
@@ -312,6 +322,7 @@ def test_karpenter_gets_a_group_per_zone_beside_fixed_nodes_and_daemons(history)
     assert (tables["jobs"]["state"] == "completed").sum() == 3
 
 
+@pytest.mark.slow
 def test_a_history_without_an_autoscaler_is_refused(history):
     with pytest.raises(InputError, match="shows no autoscaler"):
         ksched.start_trace(history(*started(0, JOB)), cluster={"autoscaling": {"recorded": True}})

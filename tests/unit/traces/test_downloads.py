@@ -99,6 +99,7 @@ def test_an_interrupted_download_leaves_nothing(mirror, monkeypatch, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_offline_the_error_says_how_to_fill_the_cache_by_hand(mirror, monkeypatch, tmp_path):
     monkeypatch.setenv("KSCHED_TRACE_MIRROR", CLOSED_PORT)
     with pytest.raises(InputError, match="cannot download") as raised:

@@ -121,6 +121,7 @@ job_id,user,vc,gpu_num,cpu_num,node_num,state,submit_time,start_time,end_time,du
 }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_helios_jobs_on_virtual_clusters_that_change_by_day(tmp_path: Path) -> None:
     made = read("helios", tmp_path, HELIOS)
     assert rows(made, "workload_id", "gpu_count", "cpu_milli", "run_us", "constraint_set") == [
@@ -151,6 +152,7 @@ dlc1,u9,2,16,240,1000,Pretrain,FAILED,2023-05-17 11:00:00+00:00,2023-05-17 11:00
 """
 
 
+@pytest.mark.slow
 def test_acme_run_times_from_start_to_end(tmp_path: Path) -> None:
     files = {"data/job_trace/trace_seren.csv": SEREN, "data/job_trace/trace_kalos.csv": KALOS}
     seren, kalos = (read("acme", tmp_path, files, cluster) for cluster in ("seren", "kalos"))
@@ -172,6 +174,7 @@ j2,worker,1.0,Running,1310.0,,1200.0,,150.0,P100
 }
 
 
+@pytest.mark.slow
 def test_pai_percents_roles_and_models_asked_for(tmp_path: Path) -> None:
     made = read("alibaba-pai-2020", tmp_path, PAI)
     assert rows(made, "workload_id", "role", "cpu_milli", "gpu_count", "gpu_milli", "gpu_models", "run_us") == [

@@ -90,6 +90,7 @@ def warnings_of(trace):
     return " ".join(note for note in trace.manifest.notes if "imported cluster" in note)
 
 
+@pytest.mark.slow
 def test_a_job_ends_with_its_containers_and_a_replica_with_its_deletion(convert):
     patched, swept, web, evicted = (
         pod("patched", 1),
@@ -117,6 +118,7 @@ def test_a_job_ends_with_its_containers_and_a_replica_with_its_deletion(convert)
     assert not warnings_of(trace)
 
 
+@pytest.mark.slow
 def test_pods_of_one_name_are_told_apart_and_a_pending_one_never_ran(convert):
     first, second, third = (pod("db-0", created) for created in (1, 50, 70))
     trace = convert(
@@ -154,6 +156,7 @@ def test_a_node_keeps_its_changes_but_not_its_heartbeats(convert):
     assert trace.nodes.select(["gpu_count", "t_remove"]).to_pylist() == [{"gpu_count": 2, "t_remove": None}]
 
 
+@pytest.mark.slow
 def test_a_snapshot_supplies_what_the_log_of_a_running_cluster_lacks(convert):
     old, gone, new = (pod(name, at, owner=REPLICA) for name, at in [("old", -500), ("gone", -400), ("new", 20)])
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s", "namespace": "ml"}}
@@ -189,6 +192,7 @@ def busy_log(pods, updates=1):
     return sorted(events, key=lambda one: datetime.fromisoformat(one["requestReceivedTimestamp"]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("batch", "falls_back"), [(8, False), (1000, True)])
 def test_files_in_disorder_give_the_trace_of_the_sorted_log(convert, tmp_path, monkeypatch, batch, falls_back):
     events, rng, sorts = busy_log(40), random.Random(1), []

@@ -106,6 +106,7 @@ def queued_job(name, created, admitted, pods=2):
     return [event(created, "create", manifest), suspend(admitted, manifest, False), *chain(*workers)]
 
 
+@pytest.mark.slow
 def test_a_queued_job_arrives_whole_when_it_is_created(convert):
     trace = convert(*queued_job("x", 10, 10), *queued_job("y", 20, 110), *queued_job("x", 900, 900))
     assert jobs_of(trace) == [("ml/x", 10, "team", 2, 2), ("ml/y", 20, "team", 2, 2), ("ml/x #2", 900, "team", 2, 2)]
@@ -113,6 +114,7 @@ def test_a_queued_job_arrives_whole_when_it_is_created(convert):
     assert warned(trace) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", ["1.35", "1.36"])
 def test_the_native_group_of_a_gang_is_in_its_namespace(convert, version):
     trace = convert(*queued_job("x", 10, 10))
@@ -121,6 +123,7 @@ def test_the_native_group_of_a_gang_is_in_its_namespace(convert, version):
     ]
 
 
+@pytest.mark.slow
 def test_workers_that_ran_one_after_another_are_no_gang(convert):
     sweep = job("sweep", 10, QUEUED, parallelism=2)
     first, second = (worker(name, 10, sweep, cpu="3") for name in "ab")
@@ -129,6 +132,7 @@ def test_workers_that_ran_one_after_another_are_no_gang(convert):
     assert replay(trace, cpu=6)["jct_s"].tolist() == [80]
 
 
+@pytest.mark.slow
 def test_a_job_that_was_never_admitted_is_counted_and_named(convert):
     cancelled = job("cancelled", 30, QUEUED, parallelism=4)
     ray = made("ray.io/v1", "RayJob", "ray", 40)
@@ -145,6 +149,7 @@ def test_a_job_that_was_never_admitted_is_counted_and_named(convert):
     assert replay(trace, cpu=3)["state"].tolist() == ["completed", "never_started", "never_started"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["JobSet", "TrainJob"])
 def test_the_jobs_under_one_workload_are_one_job(convert, kind):
     job_set = made("jobset.x-k8s.io/v1alpha2", "JobSet", "train", 10)
@@ -159,6 +164,7 @@ def test_the_jobs_under_one_workload_are_one_job(convert, kind):
     assert replay(trace, cpu=2)["state"].tolist() == ["never_started"]
 
 
+@pytest.mark.slow
 def test_ray_pods_run_for_as_long_as_they_did(convert):
     admitted = workload(made("ray.io/v1", "RayJob", "ray", 10), 10, 1, 1)
     cluster = made("ray.io/v1", "RayCluster", "ray-raycluster-x7k2p", 1000)
@@ -169,6 +175,7 @@ def test_ray_pods_run_for_as_long_as_they_did(convert):
     assert replay(trace)["jct_s"].tolist() == [1000]
 
 
+@pytest.mark.slow
 def test_a_group_of_a_leader_worker_set_is_one_service(convert):
     events = [event(10, "create", workload(None, 10, 1, 1))]
     for name in ("serve", "serve-0"):
@@ -182,6 +189,7 @@ def test_a_group_of_a_leader_worker_set_is_one_service(convert):
     assert replay(trace, cpu=1)["state"].tolist() == ["never_started"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("group", "meta"),
     [
@@ -200,6 +208,7 @@ def test_a_pod_group_gives_the_gang_and_the_queue(convert, group, meta):
     assert warned(trace) == {}
 
 
+@pytest.mark.slow
 def test_a_workload_keeps_its_priority_without_its_class(convert):
     priority = {"priority": 9, "priorityClassRef": {"kind": "WorkloadPriorityClass", "name": "high"}}
     urgent = event(30, "create", workload(job("z", 30), 30, 2, **priority))
@@ -207,6 +216,7 @@ def test_a_workload_keeps_its_priority_without_its_class(convert):
     assert replay(trace, cpu=2)["wait_s"].tolist() == pytest.approx([0, 190, 80], abs=0.3)
 
 
+@pytest.mark.slow
 def test_a_pod_does_not_keep_the_flavor_that_it_got(convert):
     flavor = made(KUEUE, "ResourceFlavor", "spot", 1, {"nodeLabels": {"pool": "spot"}})
     train = job("train", 10, QUEUED)
@@ -215,6 +225,7 @@ def test_a_pod_does_not_keep_the_flavor_that_it_got(convert):
     assert json.loads(trace.table("templates")["spec"][0].as_py())["nodeSelector"] == {"from": "webhook"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reason", "first"),
     [
@@ -230,12 +241,14 @@ def test_a_replacement_is_no_new_work(convert, reason, first):
     assert replay(trace)["jct_s"].tolist() == [100]
 
 
+@pytest.mark.slow
 def test_a_short_last_attempt_is_reported(convert):
     train = job("train", 10)
     trace = convert(*stopped(10, 600, worker("a", 10, train)), *ran(700, 750, worker("b", 700, train)))
     assert warned(trace) == {"resumed-jobs": ("ml/train",)}
 
 
+@pytest.mark.slow
 def test_a_job_that_lost_its_admission_still_waits(convert):
     train = job("train", 10, QUEUED)
     admission = [event(10, "create", train), suspend(10, train, False), suspend(60, train, True)]
@@ -243,12 +256,14 @@ def test_a_job_that_lost_its_admission_still_waits(convert):
     assert attempts_of(trace) == [(0, 0, 51, EndState.EVICT), (0, 1, None, EndState.PENDING)]
 
 
+@pytest.mark.slow
 def test_a_preempted_pod_that_nobody_replaced_does_not_run_again(convert):
     low = stopped(10, 130, pod("low", 10, "4", priority=0), "PreemptionByScheduler")
     trace = convert(*low, *ran(100, 200, pod("high", 100, "4", priority=9)))
     assert replay(trace)[["state", "restarts"]].values.tolist() == [["killed", 0], ["completed", 0]]
 
 
+@pytest.mark.slow
 def test_an_evicted_replica_lives_on_in_its_replacement(convert):
     evicted = stopped(10, 60, pod("a", 10, owner=REPLICA), "EvictionByEvictionAPI")
     trace = convert(*evicted, *started(60, pod("b", 60, owner=REPLICA)), *ran(500, 600, pod("late", 500)))
@@ -256,6 +271,7 @@ def test_an_evicted_replica_lives_on_in_its_replacement(convert):
     assert replay(trace)["state"].tolist() == ["still_running", "completed"]
 
 
+@pytest.mark.slow
 def test_later_completions_and_retries_keep_the_parallelism(convert):
     sweep = job("sweep", 10, parallelism=2, completions=3)
     lives = [(10, 50, "Succeeded"), (10, 80, "Failed"), (50, 150, "Succeeded"), (90, 120, "Succeeded")]
@@ -264,6 +280,7 @@ def test_later_completions_and_retries_keep_the_parallelism(convert):
     assert attempts_of(trace) == [(0, 0, 140, EndState.FINISH), (1, 0, 100, EndState.FINISH)]
 
 
+@pytest.mark.slow
 def test_the_steps_of_a_workflow_arrive_when_they_did(convert):
     flow = made("argoproj.io/v1alpha1", "Workflow", "flow", 10)
     trace = convert(*stopped(10, 50, worker("a", 10, flow)), *ran(300, 400, worker("b", 300, flow)))

@@ -89,6 +89,7 @@ def test_throughputs_of_gavel_tell_run_times_and_what_does_not_work(tmp_path: Pa
         load_trace("gavel", data=path)
 
 
+@pytest.mark.slow
 def test_jobs_of_gavel_may_run_on_gpus_of_all_kinds(tmp_path: Path) -> None:
     path = written(tmp_path, "gavel")
     rates = json.loads((tmp_path / "simulation_throughputs.json").read_text())["v100"]

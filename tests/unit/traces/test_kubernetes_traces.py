@@ -42,6 +42,7 @@ NODE = {
 }
 
 
+@pytest.mark.slow
 def test_a_snapshot_of_kubectl_keeps_where_pods_may_run_and_says_what_is_missing(tmp_path: Path) -> None:
     path = tmp_path / "cluster.json"
     pinned = pod("pinned", nodeSelector={"disk": "ssd"}, tolerations=[{"key": "gpu", "operator": "Exists"}])
@@ -99,6 +100,7 @@ def test_an_audit_log_tells_when_pods_came_were_placed_and_ended(tmp_path: Path)
     assert trace.manifest.drops == {"events that are there twice": 1}
 
 
+@pytest.mark.slow
 def test_an_audit_log_without_specs_says_which_level_it_needs(tmp_path: Path) -> None:
     path = tmp_path / "audit.log"
     path.write_text(event("10:01:00", "create", "pods", "new"))
@@ -122,6 +124,7 @@ def deployment(replicas: int, cpu: str = "1") -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 def test_replicas_of_simkube_come_and_go(tmp_path: Path) -> None:
     steps = [(0, [deployment(2)], []), (10, [deployment(3)], []), (30, [deployment(1)], []), (60, [], [deployment(1)])]
     events = [{"ts": 1000 + ts, "applied_objs": new, "deleted_objs": gone} for ts, new, gone in steps]

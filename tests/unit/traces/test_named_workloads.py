@@ -50,6 +50,7 @@ def published_files(workload):
     return contents
 
 
+@pytest.mark.slow
 def test_only_the_first_use_downloads_and_says_so(mirror, capsys):
     ksched.load_trace("philly-busy")
     message = capsys.readouterr().err
@@ -60,6 +61,7 @@ def test_only_the_first_use_downloads_and_says_so(mirror, capsys):
     assert len(mirror.requests) == 3
 
 
+@pytest.mark.slow
 def test_the_edit_keeps_the_period_resizes_the_cluster_and_adds_estimates(mirror):
     trace = ksched.load_trace("philly-busy")
     jobs = job_table(trace.tables())
@@ -72,6 +74,7 @@ def test_the_edit_keeps_the_period_resizes_the_cluster_and_adds_estimates(mirror
     assert "2 jobs instead of 8,254" in trace.notes[1]
 
 
+@pytest.mark.slow
 def test_an_edited_copy_keeps_the_note_and_the_estimates(mirror, tmp_path):
     ksched.traces.write_trace(edit_trace(ksched.load_trace("philly-busy"), TraceEdits(load=2)), tmp_path / "copy")
     copy = ksched.load_trace(tmp_path / "copy")

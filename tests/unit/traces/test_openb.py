@@ -43,6 +43,7 @@ def test_pods_come_out_with_requests_times_and_models(tmp_path: Path) -> None:
     assert trace.manifest.time_quality == "phase_unknown"
 
 
+@pytest.mark.slow
 def test_phases_are_a_snapshot_and_only_pods_at_the_horizon_are_censored(tmp_path: Path) -> None:
     trace = load_trace("openb:default", data=openb_folder(tmp_path))
     states = [EndState(s).name for s in column(trace, "pods", "end_state")]
@@ -53,12 +54,14 @@ def test_phases_are_a_snapshot_and_only_pods_at_the_horizon_are_censored(tmp_pat
     assert column(trace, "pods", "censor_right") == [False] * 4
 
 
+@pytest.mark.slow
 def test_what_has_no_column_is_kept_as_written(tmp_path: Path) -> None:
     trace = load_trace("openb:default", data=openb_folder(tmp_path))
     meta = [json.loads(text) for text in column(trace, "workloads", "source_meta")]
     assert meta[1] == {"gpu_spec": "V100|T4|T4", "pod_phase": "Succeeded", "qos": "BE"}
 
 
+@pytest.mark.slow
 def test_both_node_lists_can_be_had(tmp_path: Path) -> None:
     data = openb_folder(tmp_path)
     gpu, every = load_trace("openb:default", data=data), load_trace("openb:default@all", data=data)
@@ -97,6 +100,7 @@ def test_plain_files_bom_and_folders_of_any_depth_are_read(tmp_path: Path) -> No
     assert [s.name for s in available_traces(tmp_path / "deep")][-2:] == ["openb:default", "openb:multigpu20"]
 
 
+@pytest.mark.slow
 def test_models_phases_and_classes_are_taken_in_any_case(tmp_path: Path) -> None:
     plain = load_trace("openb:default", data=openb_folder(tmp_path / "plain"))
     typed = OPENB_PODS.replace("V100|T4|T4", "v100 | T4 | t4").replace("Running", "RUNNING").replace("BE", "be")

@@ -50,6 +50,7 @@ def imported(folder, jobs, nodes=SINFO):
     return from_jobs(folder / "jobs", folder / "nodes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [SACCT, SACCT.replace("\n", "|\n"), fixed_width(SACCT)], ids=["-P", "-p", "fixed"])
 def test_sacct_and_sinfo(tmp_path, text):
     trace = imported(tmp_path, text)

@@ -129,6 +129,7 @@ def test_intervals_in_a_parquet_file_of_duckdb(tmp_path):
     assert from_jobs(tmp_path / "jobs.parquet").pods["run_us"].to_pylist() == [86430.5e6]
 
 
+@pytest.mark.slow
 def test_an_import_ends_with_its_first_jobs_and_totals(tmp_path):
     rows = ["d,2026-03-05 09:00,2,4,8,1,1800", "a,2026-03-02 09:00,1,0.5,,0,7200", "b,2026-03-03 09:00,1,2,0.5,0,"]
     (tmp_path / "jobs.csv").write_text("\n".join(["job,submit,pods,cpus,mem_gb,gpus,run", *rows, "c" + rows[0][1:]]))
@@ -147,6 +148,7 @@ def test_messages_name_the_users_columns():
     assert "1 of 2 pods have no memory request (column mem_gb): replayed as 0" in messages
 
 
+@pytest.mark.slow
 def test_many_ignored_columns_are_cut_short_and_then_only_counted():
     trace = jobs(**{f"x{number}": [1] for number in range(200)})
     assert "jobs: 200 ignored columns" in trace.notes
@@ -166,6 +168,7 @@ def test_the_header_of_a_report_is_found_below_its_summary(tmp_path):
     assert (pods["cpu_milli"].to_pylist(), pods["run_us"].to_pylist()) == ([2000, 4000], [60_000_000, 30_000_000])
 
 
+@pytest.mark.slow
 def test_the_median_run_time_is_that_of_jobs(tmp_path):
     (tmp_path / "jobs.csv").write_text("submit,run,cpu,pods\n0,10,1,9\n0,20,1,1\n0,30,1,1\n")
     result = CliRunner().invoke(app, ["import", str(tmp_path / "jobs.csv"), "-o", str(tmp_path / "out")])

@@ -45,6 +45,7 @@ def with_sources(trace, original):
     return own.join(original.workloads.to_pandas().set_index("name").add_suffix("_before"), on="source")
 
 
+@pytest.mark.slow
 @UNITS
 @pytest.mark.parametrize("days", [5, 9, 22])
 def test_a_draw_keeps_gangs_dependencies_times_of_day_services_and_nodes(unit, days, tmp_path):
@@ -69,6 +70,7 @@ def test_a_draw_keeps_gangs_dependencies_times_of_day_services_and_nodes(unit, d
     assert load_trace(tmp_path / "draw").content_hash == draw.content_hash
 
 
+@pytest.mark.slow
 @UNITS
 def test_draws_repeat_differ_and_hold_each_job_once_on_average(unit):
     trace = diary(8)
@@ -79,6 +81,7 @@ def test_draws_repeat_differ_and_hold_each_job_once_on_average(unit):
     assert len(copies) == 49 and copies.between(0.7, 1.3).all() and copies.mean() == pytest.approx(1, abs=0.03)
 
 
+@pytest.mark.slow
 def test_days_come_in_blocks_and_users_come_whole():
     trace = diary(8)
     for number in range(1, 6):
@@ -90,6 +93,7 @@ def test_days_come_in_blocks_and_users_come_whole():
         assert len(jobs) == 48
 
 
+@pytest.mark.slow
 def test_a_draw_is_taken_after_the_other_edits():
     trace, edits = diary(8), {"where": "user == 'u1'", "nodes": "1", "load": 2}
     draw = drawn(trace, 3, **edits)

@@ -54,6 +54,7 @@ def imported(tmp_path, text):
     return from_jobs(tmp_path / "jobs")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("new", [False, True])
 @pytest.mark.parametrize(
     "write",
@@ -79,6 +80,7 @@ def test_json_equals_text(tmp_path, new, write):
     assert trace.manifest.drops["jobs that never started"] == 1
 
 
+@pytest.mark.slow
 def test_requests_replace_missing_tres(tmp_path):
     pods = imported(tmp_path, export([job(7) | {"tres": {}}])).pods
     assert (pods["cpu_milli"].to_pylist(), pods["memory_b"].to_pylist()) == ([2000] * 2, [2**30] * 2)
@@ -107,6 +109,7 @@ def test_faults_are_named(tmp_path, text, message):
         imported(tmp_path, text)
 
 
+@pytest.mark.slow
 def test_large_file_is_not_held_and_keeps_its_line_numbers(tmp_path):
     steps = [{"name": "x" * 1000}] * 200  # one job is longer than the text that is read ahead
     text = export([job(number) | {"steps": steps} for number in range(1, 61)])

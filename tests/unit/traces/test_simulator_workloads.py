@@ -50,6 +50,7 @@ def batsim(folder: Path, **profiles: dict) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_profiles_of_batsim_tell_run_times_until_the_wall_time(tmp_path: Path) -> None:
     wait = {"type": "delay", "delay": 10}
     twice = {"type": "SequentialCompositionProfile", "repeat": 2, "seq": ["wait"]}

@@ -35,6 +35,7 @@ def column(trace, table: str, name: str) -> list:
     return trace.table(table).column(name).to_pylist()
 
 
+@pytest.mark.slow
 def test_a_job_fills_nodes_and_its_pods_start_together(tmp_path: Path) -> None:
     path = log(tmp_path, f"1 100 5 60 10 -1 -1 10 90 -1 {REST}", "2 130 -1 8 1 -1 -1 1 -1 -1 0 7 8 9 0 -1 1 -1")
     trace = load_trace("swf", data=path)
@@ -49,6 +50,7 @@ def test_a_job_fills_nodes_and_its_pods_start_together(tmp_path: Path) -> None:
     assert trace.manifest.epoch_unix_us == (843480031 + 100) * 1_000_000
 
 
+@pytest.mark.slow
 def test_processors_can_be_put_together_on_larger_nodes(tmp_path: Path) -> None:
     path = log(tmp_path, f"1 100 5 60 10 -1 -1 10 90 -1 {REST}")
     trace = load_trace("swf:small@8", data=path)
@@ -59,6 +61,7 @@ def test_processors_can_be_put_together_on_larger_nodes(tmp_path: Path) -> None:
         load_trace("swf:small@8x", data=path)
 
 
+@pytest.mark.slow
 def test_parts_of_a_checkpointed_job_are_not_counted_beside_the_whole(tmp_path: Path) -> None:
     whole, part = "5 0 0 30 2 -1 -1 2 -1 -1", "6 40 0 10 2 -1 -1 2 -1 -1"
     rest = "1 1 1 -1 -1 -1 -1"
@@ -71,6 +74,7 @@ def test_parts_of_a_checkpointed_job_are_not_counted_beside_the_whole(tmp_path: 
     assert count_of(trace.manifest.changes, "checkpointed") == 2
 
 
+@pytest.mark.slow
 def test_what_is_left_out_or_changed_is_counted(tmp_path: Path) -> None:
     jobs = (
         f"1 0 0 5 -1 -1 -1 2 -1 -1 {REST} node17 night nodes:ppn=2",  # three fields more, and no allocated processors
@@ -90,6 +94,7 @@ def test_what_is_left_out_or_changed_is_counted(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_the_largest_job_counts_where_the_header_is_wrong_about_the_machine(tmp_path: Path) -> None:
     trace = load_trace("swf", data=log(tmp_path, f"1 0 0 5 64 -1 -1 64 -1 -1 {REST}", header=""))
     assert column(trace, "nodes", "count") == [64]
@@ -106,6 +111,7 @@ def test_a_log_of_more_pods_than_memory_holds_is_refused(tmp_path: Path) -> None
     assert load_trace("swf:small@1000", data=path).pods.num_rows == 12_000
 
 
+@pytest.mark.slow
 def test_a_damaged_line_is_named(tmp_path: Path) -> None:
     good = f"1 0 0 5 1 -1 -1 1 -1 -1 {REST}"
     for bad, text in (("2 0 0 5", "4 fields, expected 18"), (good.replace("5", "5s", 1), "run: '5s' is not a number")):
@@ -130,6 +136,7 @@ def test_a_log_that_knows_no_memory_misses_none(tmp_path: Path) -> None:
     assert missing_requests(trace) == {}
 
 
+@pytest.mark.slow
 def test_the_advice_on_too_many_pods_names_an_option_that_works(tmp_path: Path) -> None:
     jobs = [f"{job} 100 5 60 64000 -1 -1 64000 90 -1 {REST}" for job in range(1, 158)]
     path = log(tmp_path, *jobs, header="; MaxProcs: 64000\n")

@@ -157,6 +157,7 @@ def test_any_frame_reads_like_the_plain_one(kind):
     assert from_jobs(FRAMES[kind]()).content_hash == from_jobs(PLAIN).content_hash
 
 
+@pytest.mark.slow
 def test_lists_and_mappings_read_like_text():
     nested = {"after": [[], ["a"], ["a", "b"]], "tolerations": [["x", "y"]] * 3, "labels": [{"k": "v"}] * 3}
     text = {"after": [None, "a", "a|b"], "tolerations": "x,y", "labels": "k=v"}
@@ -251,6 +252,7 @@ def test_line_breaks_in_sacct_fields_keep_rows_and_line_numbers(tmp_path, field,
         from_jobs(written(tmp_path, "sacct", text.replace("cpu=5", "cpu=x")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "command"),
     [

@@ -189,6 +189,7 @@ def test_numbers_pasted_as_text_decide_the_decimal_mark_of_a_workbook(tmp_path, 
     assert pods(from_jobs(path), "run_us") == [value * S for value in seconds]
 
 
+@pytest.mark.slow
 def test_every_spelling_of_a_unit_has_its_size():
     for unit in UNITS["memory"]:
         trace = from_jobs({"submit": [0], "run": 60, "memory": 3}, NODES, units={"memory": unit})

@@ -46,6 +46,7 @@ def test_node_sizes(read, nodes, options, expected, warned):
     assert warns(trace, "size of each node") == warned
 
 
+@pytest.mark.slow
 def test_a_job_cancelled_in_the_queue_is_dropped_and_counted(read):
     trace = read("submit,start,end,cpus,state 0,1,100,1,DONE 10,,5000,1,CANCELLED 20,21,200,1,CANCELLED 30,,40,1,DONE")
     assert pods(trace, "run_us") == [99e6, 179e6, 10e6]
@@ -69,6 +70,7 @@ def test_a_row_per_host_is_one_pod(read, first, second, expected):
     assert trace.workloads["gang_min"].to_pylist() == [2]
 
 
+@pytest.mark.slow
 def test_identical_rows_are_warned_of(read):
     assert warns(read("job,submit,run,cpus 1,0,9,4 1,0,9,4"), "jobs.csv:3")
     assert not warns(read("job,submit,run,cpus,pod 1,0,9,4,a 1,0,9,4,b"), "repeating")

@@ -302,6 +302,7 @@ def test_a_lossy_untidy_network_costs_time_and_nothing_else() -> None:
     assert response.count == 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [1, 3, 5])
 def test_elided_and_stepped_clusters_show_the_same(members: int) -> None:
     """Down to the nanosecond, with and without delays, through a leader's death and a partition."""

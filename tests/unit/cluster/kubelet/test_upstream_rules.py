@@ -167,6 +167,7 @@ def test_the_os_label_and_a_misspelt_container_get_warnings():
     assert "'zz' is ignored" in name
 
 
+@pytest.mark.slow
 def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
     spec = {"containers": [container()], "activeDeadlineSeconds": 5, "resources": {"limits": {"cpu": 1}}, **SIZE_LIMIT}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
@@ -179,6 +180,7 @@ def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
         assert any(field in warning for warning in warnings)
 
 
+@pytest.mark.slow
 def test_a_run_warns_once_of_an_ignored_field(tmp_path):
     trace = load_trace(make_trace(tmp_path / "plain", [{}, {}]))
     tables = trace.tables()

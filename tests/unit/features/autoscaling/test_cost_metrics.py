@@ -6,6 +6,7 @@ import math
 from pathlib import Path
 
 import pandas as pd
+import pytest
 
 from ksched.features.autoscaling.report import METRICS
 from ksched.report import Run, RunTables, all_metrics
@@ -22,6 +23,7 @@ def values(costs, finished):
     return {metric.name: all_metrics()[metric.name](tables).get("") for metric in METRICS}
 
 
+@pytest.mark.slow
 def test_nodes_cost_their_price_for_as_long_as_they_are_there():
     costs = [("a-0", "a", 3.0, 0, 4 * HOUR), ("b-0", "b", 0.5, HOUR, 3 * HOUR)]
     assert values(costs, [HOUR, None, 2 * HOUR]) == {
@@ -32,6 +34,7 @@ def test_nodes_cost_their_price_for_as_long_as_they_are_there():
     }
 
 
+@pytest.mark.slow
 def test_no_pod_finished_has_no_price():
     assert math.isnan(values([("a-0", "a", 3.0, 0, HOUR)], [None])["cost_per_finished_pod"])
 

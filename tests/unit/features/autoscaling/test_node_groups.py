@@ -23,6 +23,7 @@ def run(folder, expand="workloads", **autoscaling):
     return run_one(folder, {"mode": "timestamp", "expand": expand}, autoscaling=autoscaling, seed=1)
 
 
+@pytest.mark.slow
 def test_a_run_without_nodes_waits_for_those_that_are_ordered(folder):
     output = run(folder, groups={"a": GROUP}, scaler="cluster-autoscaler")
     costs = columns(output, "node_costs", "node", "group", "price_per_hour", "t_from_us", "t_to_us")

@@ -8,6 +8,7 @@ MS = 1000
 PHASES = ("queue_us", "schedule_us", "bind_us", "pull_us", "start_us")
 
 
+@pytest.mark.slow
 def test_the_phases_of_a_start_follow_each_other_without_a_gap(tmp_path):
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
     latencies = {
@@ -52,6 +53,7 @@ def test_without_latencies_there_are_no_such_tables(tmp_path):
     assert not {"startup", "control_plane"} & run_one(tmp_path, {"mode": "timestamp"}).tables.keys()
 
 
+@pytest.mark.slow
 def test_checkpoints_alone_record_the_queue_but_no_requests(tmp_path):
     make_trace(tmp_path, [{"t_submit": i * S, "run_us": 2 * S} for i in range(4)])
     output = run_one(tmp_path, {"mode": "timestamp"}, faults={"checkpoints": [{"every": "1s"}]})

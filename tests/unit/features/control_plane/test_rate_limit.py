@@ -87,6 +87,7 @@ def test_the_defaults_are_stored_as_earlier_releases_stored_them():
     assert "rate_limit" not in stored["scheduler"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("connection", [{"qps": "fast"}, {"qps": 1e-9}, {"qps": np.inf}, {"burst": -1}, {"burst": 1.5}])
 def test_an_invalid_limit_is_refused(tmp_path, connection):
     with pytest.raises(InputError, match=f"{next(iter(connection))} must be"):

@@ -266,6 +266,7 @@ def test_a_fault_that_does_not_come_about_is_told(folder):
     assert re.search(r"faults: .*node_crash.* 540 min\D+2", warning)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expand", "rule", "message"),
     [

@@ -63,6 +63,7 @@ def test_a_model_of_ones_own_is_a_class_in_a_file(tmp_path):
     assert run_times(tmp_path, key) == [("w0", "n0", 20, 10, 10), ("w1", "n0", 40, 30, 30)]
 
 
+@pytest.mark.slow
 def test_a_run_with_another_table_is_another_run(tmp_path):
     make_trace(tmp_path, [{}])
     path = experiment_file(tmp_path, run_time={"factors": "speeds.csv"})

@@ -85,6 +85,7 @@ def test_pods_that_say_nothing_use_their_request_or_a_drawn_share_of_it():
     assert (seen(cluster), seen(cluster, "memory")) == ([1000], [1 << 30])
 
 
+@pytest.mark.slow
 def test_drawn_usage_has_the_mean_and_spread_that_were_asked_for():
     drawn = Drawn(share=0.4, spread=0.5)
     uses = [Drawing(drawn, 10_000, None, f"{n}", 0, MINUTE, 0).at(0)[0] for n in range(20_000)]
@@ -123,6 +124,7 @@ def test_usage_of_a_trace_reaches_its_pods_and_the_results(tmp_path):
     assert last[0] / S == pytest.approx(run_s["b"], abs=1)
 
 
+@pytest.mark.slow
 def test_without_the_key_nothing_is_recorded_and_usage_is_unknown(tmp_path):
     make_trace(tmp_path, [{}])
     assert "usage" not in run_one(tmp_path, {"mode": "timestamp"}).tables

@@ -47,6 +47,7 @@ def test_sampling(sentence: str, feasible: str, start: int, wanted: int, seen: l
     assert selection.sample(mask, start, wanted).tolist() == seen
 
 
+@pytest.mark.slow
 def test_the_search_begins_where_the_last_one_ended() -> None:
     """Upstream: nextStartNodeIndex; every node has its turn."""
     names = [f"n{i:03}" for i in range(250)]

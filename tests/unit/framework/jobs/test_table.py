@@ -75,6 +75,7 @@ def reports(folder, pods, machines=({},), **keys):
     return {t_us / S: literal_eval(reason) for t_us, reason in events if (reason or "").startswith("([")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "kept"),
     [
@@ -89,18 +90,21 @@ def test_a_preempted_job_keeps_the_progress_that_the_rule_allows(tmp_path, keys,
     assert (seen[40], seen[140 - kept]) == (([kept], [short]), ([], [short, long]))
 
 
+@pytest.mark.slow
 def test_a_gang_with_a_deleted_member_has_not_completed(tmp_path):
     members = [{"workload_id": 0, "run_us": 50 * S}, {"workload_id": 0, "index": 1, "run_us": None, "t_end": 20 * S}]
     seen = reports(tmp_path, [*members, {"t_submit": 60 * S}], [{}, {}], cluster={"full_model": True})
     assert seen[70] == ([], [(60, 70, 10, 1, 1000)])
 
 
+@pytest.mark.slow
 def test_a_long_backlog_starts_as_soon_as_there_is_room(tmp_path):
     make_trace(tmp_path, [{}] * 30, [{}, {}])
     output = run_one(tmp_path, {"mode": "timestamp"}, policy={"plugins": ["Fifo"]})
     assert columns(output, "jobs", "wait_s") == [(10 * (number // 2),) for number in range(30)]
 
 
+@pytest.mark.slow
 def test_claimed_gpus_count_as_capacity(tmp_path):
     """Three GPUs hold one job of two, and the job of one beside it."""
     pods = [{"cpu_milli": 100.0, "gpu_count": count, "gpu_milli": 1000} for count in (2, 2, 1)]
@@ -110,6 +114,7 @@ def test_claimed_gpus_count_as_capacity(tmp_path):
     assert columns(output, "pods", "attempts") == [(1,)] * 3
 
 
+@pytest.mark.slow
 def test_a_job_keeps_its_time_on_nodes_across_a_suspension(tmp_path):
     """The first job runs from 5 to 5.5 s, too briefly for a checkpoint, and again from 15.5 s."""
     pods = [{"t_submit": 5 * S}, {"t_submit": 11 * S // 2}]
@@ -122,6 +127,7 @@ def test_ids_count_the_jobs_in_order_of_submission():
     assert Scripted(nodes(4), *gang("b", 1, 1)).ask(read("id", "name"), pod("a")) == [[0, 1], ["b", "pod/a"]]
 
 
+@pytest.mark.slow
 def test_a_waiting_gang_starts_when_the_last_node_that_it_needs_is_free(tmp_path):
     waiting = [{"workload_id": 2, "index": index, "t_submit": S} for index in range(2)]
     make_trace(tmp_path, [{}, {"run_us": 20 * S}, *waiting], [{}, {}], gangs=True)
@@ -136,6 +142,7 @@ class Successors:
         plan.hold(0, repr([tuple(job) for job in jobs.successors(jobs.name[0])]))
 
 
+@pytest.mark.slow
 def test_a_successor_has_the_estimate_of_its_longest_pod(tmp_path):
     later = [{"workload_id": 1, "index": index, "run_us": run} for index, run in enumerate((S // 2, S // 4))]
     make_trace(tmp_path, [{}, *later], deps={1: [0]})

@@ -240,6 +240,7 @@ def test_order_and_sums_agree_with_fractions(a, suffix_a, b, suffix_b):
     assert Fraction((left - right).nano, 10**9) == exact_left - exact_right
 
 
+@pytest.mark.slow
 @given(st.integers(-(10**30), 10**30), st.sampled_from([DECIMAL_SI, BINARY_SI, DECIMAL_EXPONENT]))
 def test_the_canonical_text_means_the_same_number(nano, format):
     quantity = Quantity(nano, None, format)

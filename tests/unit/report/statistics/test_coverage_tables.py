@@ -46,6 +46,7 @@ def plain_draws(name, count, seed):
         yield [coverage.waits(arrivals, *one).mean() for one in inputs]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("queue", ["70% load, sigma 1.8", "load varies, sigma 1"])
 def test_the_coverage_of_waits_is_recomputed(queue: str) -> None:
     assert coverage.QUEUES["load varies, sigma 1"] == (0.7, 1, 0.4)

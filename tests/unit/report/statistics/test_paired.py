@@ -141,6 +141,7 @@ def test_differences_that_are_all_zero_are_no_evidence() -> None:
     assert math.isnan(s.t_test_p([0.0] * 20))
 
 
+@pytest.mark.slow
 @given(st.lists(st.floats(-100, 100), min_size=1, max_size=8))
 @settings(max_examples=60, deadline=None)
 def test_no_test_depends_on_which_policy_is_called_the_baseline(d: list[float]) -> None:

@@ -21,6 +21,7 @@ def test_friedmans_test_is_scipys(table: NDArray[np.float64]) -> None:
     assert (chi_square, p) == pytest.approx((expected.statistic, expected.pvalue))
 
 
+@pytest.mark.slow
 def test_demsars_worked_example() -> None:
     """Section 3.2.2: 14 data sets, 4 algorithms, average ranks 3.143, 2.000, 2.893, 1.964: F(3, 39) = 3.69.
 

@@ -41,6 +41,7 @@ def test_without_a_standard_error_there_is_no_test(own, values):
     assert np.isnan([change.low, change.high, change.p]).all()
 
 
+@pytest.mark.slow
 def test_more_draws_do_not_narrow_the_interval():
     samples = np.random.default_rng(0).lognormal(0, 0.2, (400, 48))
 

@@ -64,6 +64,7 @@ def test_a_cluster_without_nodes_measures_zero_and_an_empty_log_is_a_table() -> 
     assert empty.column_names == ["seq", "arrived_pods", "arrived_gpu_milli", "used", *BUCKETS]
 
 
+@pytest.mark.slow
 def test_in_mode_inflate_every_arrival_is_measured_a_failed_one_too(tmp_path: Path) -> None:
     pod = {**POD, "cpu_milli": 100.0, "gpu_count": 1, "gpu_milli": 1000}
     make_trace(tmp_path, [pod] * 3, [GPU_NODE])
@@ -78,6 +79,7 @@ def test_in_mode_inflate_every_arrival_is_measured_a_failed_one_too(tmp_path: Pa
     ]
 
 
+@pytest.mark.slow
 def test_by_the_clock_it_is_measured_with_every_sample(tmp_path: Path) -> None:
     make_trace(tmp_path, [{}, {"t_submit": 5_000_000}], [GPU_NODE])
     output = run_one(tmp_path, {"mode": "timestamp"}, probes=["fragmentation"])
