@@ -56,6 +56,7 @@ def protected_daemon(dump):
     annotate(dump.items[-1], DO_NOT_DISRUPT, "true")
 
 
+@pytest.mark.sample(6)
 @in_both_modes
 @pytest.mark.parametrize(
     ("rule", "change"),

@@ -21,6 +21,7 @@ OPTIONS = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", OPTIONS)
 def test_constraints_and_daemon_sets_hold(tmp_path, name):
     dump = Dump()

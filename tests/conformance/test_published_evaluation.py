@@ -34,7 +34,8 @@ MORE = [
 
 
 @pytest.mark.parametrize(("workload", "policy", "seed"), [ONE, *MORE])
-@pytest.mark.release
+@pytest.mark.slow
+@pytest.mark.sample(1)
 def test_a_run_gives_the_published_digits(workload: str, policy: str, seed: str, tmp_path: Path) -> None:
     only = [f"workload={workload}", f"policy={policy}", f"seed={seed}"]
     sweep = run_experiment(FOLDER / "experiment.yaml", tmp_path, only=only, jobs=1, progress=False)

@@ -135,6 +135,7 @@ MISTAKES = {
 }
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("case", MISTAKES, ids=str)
 @pytest.mark.slow
 def test_a_mistake_is_one_message(case, wide):

@@ -108,6 +108,7 @@ def test_a_victim_that_terminates_slowly_costs_no_second_victim(tmp_path):
     assert played.starts("later")[0] >= 10
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "workloads",
     [
@@ -171,6 +172,7 @@ def as_node(name, cpu, labels, **spec):
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(("asks", "pods", "names"), [(None, 1, "a0 a1 b0 b1"), (RACK, 2, "a0 b0"), (None, 3, "a0 b0")])
 @pytest.mark.parametrize(
     ("node", "reason"),

@@ -92,6 +92,7 @@ def test_a_typo_is_told_from_a_helper():
     assert [text.split()[0] for text in misspelt(Plugin)] == ["pre_fliter"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("plugin", "expected"),

@@ -47,6 +47,7 @@ def last(info):
     return int(np.flatnonzero(info["action_mask"])[-1])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("candidates", [None, 2])
 @pytest.mark.parametrize("policy", [{}, {"score": {"moody.py:Moody": 1}}], ids=["default", "with state"])
 @pytest.mark.slow

@@ -26,6 +26,7 @@ def compared(folder, policies, **keys):
     return ksched.compare(ksched.open_results(folder / "results"))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("names", "keys", "differ"),
     [

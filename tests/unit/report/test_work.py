@@ -47,6 +47,7 @@ TIMED = {
 }
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(("a", "b", "expected"), TIMED.values(), ids=TIMED)
 @pytest.mark.slow
 def test_less_work_in_timed_replays(a, b, expected):

@@ -155,6 +155,7 @@ def _sees_the_future(folder, seed, estimates):
     return so_far[0] != so_far[1]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.slow
 @pytest.mark.parametrize("estimates", [None, "history", {"source": "history", "spread": 2}], ids=str)
 @pytest.mark.parametrize("seed", range(3))

@@ -79,6 +79,7 @@ def test_a_false_declaration_gives_the_schedule_without_it_and_a_warning(tmp_pat
     assert not plain.uncached
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", ["relative score", "relative filter", "signature", "late"])
 @pytest.mark.slow
 def test_a_false_declaration_is_found_among_unlisted_pods(tmp_path, kind):

@@ -54,6 +54,7 @@ def test_what_only_plans_runs_or_reads_results_is_no_part_of_a_run(room: str) ->
     assert [name for name in run_sources() if name.startswith(f"ksched/{room}/")] == []
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("edited", "changes"),
     [

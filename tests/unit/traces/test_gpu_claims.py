@@ -28,6 +28,7 @@ def planned(parent: Any, pods: list[dict[str, Any]], gpus: str, version: str = "
     return make_plan(load_experiment(file)).selected[0]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("expand", ["pods", "workloads"])
 @pytest.mark.parametrize("pods", [WHOLE, SHARES, OF_MODEL], ids=["whole", "shares", "of a model"])
 @pytest.mark.slow

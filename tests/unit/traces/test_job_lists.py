@@ -129,6 +129,7 @@ def test_a_workload_without_run_times_is_replayed_by_filling_the_cluster(tmp_pat
     assert column(trace, "pods", "gpu_count") == [2, 1]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.skipif("KSCHED_DATA" not in os.environ, reason="KSCHED_DATA is not set: no real traces here")
 @pytest.mark.parametrize(
     ("name", "jobs"),

@@ -51,6 +51,7 @@ def test_run_json_names_the_path_and_the_key_is_stored_only_if_set(tmp_path):
     }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("cluster", "node", "reason"),
     [
@@ -108,6 +109,7 @@ class Own:
 """
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     "spelling",
     [
