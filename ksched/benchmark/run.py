@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ksched.benchmark.scorecard import CANDIDATE, Measurements, Scorecard, measure
-from ksched.benchmark.suite import LATEST, MAIN, Suite, load_suite
+from ksched.benchmark.measurements import CANDIDATE, Measurements, measure
+from ksched.benchmark.scorecard import Scorecard
+from ksched.benchmark.suite import DEFAULT_SUITE, MAIN, Suite, load_suite
 from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.evaluation.run import label_of
@@ -18,13 +19,14 @@ from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import default_output, run_plans
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.traces.sources import load_workload
 
 
 def run_benchmark(
     policy: Any,
     *,
     name: str | None = None,
-    suite: int = LATEST,
+    suite: int = DEFAULT_SUITE,
     stage: str = MAIN,
     scenarios: Sequence[str] = (),
     time_limit: str | float | None = None,
@@ -38,12 +40,12 @@ def run_benchmark(
     Args:
         policy: A plugin (name, class or instance), a list of plugins, or a policy's short form.
         name: The policy's name in the scorecard.
-        suite: The version of the suite: 1 or 2.
-        stage: "main"; in suite 2 also "quick", a quarter of the size, or "held-out", with other draws.
-        scenarios: The scenarios to run (default: all whose data is present).
+        suite: The version of the suite. 3 scores on real traces, which it downloads; 1 and 2 work offline.
+        stage: "main"; from suite 2 on also "quick", which is smaller, or "held-out", with other draws and periods.
+        scenarios: The scenarios to run (default: all; in suites 1 and 2, those whose data is present).
         time_limit: The wall-clock time after which a run fails, such as "30s".
         output: The folder for each scenario's result directory (default: ``results/benchmark/<name>``, followed by
-            any stage but the main one).
+            ``-suite-3`` and any stage but the main one).
         data: The folder of public traces (default: $KSCHED_DATA).
         jobs: The number of worker processes (default: one per CPU).
         progress: Whether to show progress and warnings.
@@ -61,16 +63,27 @@ def run_benchmark(
         1.1
     """
     check_no_plugin_import()
-    chosen, name, data = load_suite(suite, stage), name or label_of(policy), None if data is None else Path(data)
+    chosen = load_suite(suite, stage)
+    name = name or label_of(policy)
+    data = None if data is None else Path(data)
     seconds = None if time_limit is None else parse_time_limit(time_limit)
-    usual = default_output("benchmark") / (name if stage == MAIN else f"{name}-{stage}")
-    folder, selected = usual if output is None else Path(output), chosen.select(scenarios, data)
+    folder = _default_folder(name, chosen) if output is None else Path(output)
+    selected = chosen.select(scenarios, data)
     policies = {scenario: {**chosen.baselines(scenario), CANDIDATE: policy} for scenario in selected}
     measurements = run_scenarios(
         chosen, policies, folder, data=data, jobs=jobs, progress=progress, time_limit_s=seconds
     )
     missing = () if scenarios else tuple(scenario for scenario in chosen.scenarios if scenario not in selected)
     return Scorecard(name, CANDIDATE, measurements, folder, missing, chosen)
+
+
+def _default_folder(name: str, suite: Suite) -> Path:
+    parts = [name]
+    if suite.version > DEFAULT_SUITE:  # earlier suites have scenarios of the same names
+        parts.append(f"suite-{suite.version}")
+    if suite.stage != MAIN:
+        parts.append(suite.stage)
+    return default_output("benchmark") / "-".join(parts)
 
 
 def run_scenarios(
@@ -88,7 +101,10 @@ def run_scenarios(
     plans = {folder / name: plan_scenario(suite, name, named, inputs, data) for name, named in policies.items()}
     cache = cache_directory() / "runs"
     sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache, time_limit_s=time_limit_s)
-    return {name: measure(sweep.results, suite.scenarios[name]) for name, sweep in zip(policies, sweeps, strict=True)}
+    return {
+        name: measure(sweep.results, suite.scenarios[name], suite.tails)
+        for name, sweep in zip(policies, sweeps, strict=True)
+    }
 
 
 def plan_scenario(
@@ -96,13 +112,17 @@ def plan_scenario(
 ) -> Plan:
     """Plan the runs of labelled policies on one scenario."""
     scenario = suite.scenarios[name]
-    keys = {
+    keys: dict[str, Any] = {
         "name": f"benchmark-{name}",
         "question": f"{scenario.description} ({suite.title}).",
         "axes": {"policy": {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}},
         "primary": [scenario.metric],
     }
     keys = merge(keys, merge(suite.common, scenario.experiment))
+    if scenario.periods is not None:
+        common = keys.pop("trace")
+        periods = {one.name: common | inputs.trace(load_workload(one, data)) for one in scenario.periods.workloads()}
+        keys["axes"] |= {"trace": periods, "seed": [1]}
     if (module := scenario.objective().function.__module__) == type(suite).__module__:
         keys["metrics"] = [f"{module}:{scenario.metric}"]
     return make_plan(inputs.experiment(keys, f"benchmark scenario {name}"), data=data)

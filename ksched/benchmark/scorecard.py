@@ -1,110 +1,37 @@
-"""Speed-ups, verdicts and the score of a policy on the benchmark."""
+"""The scorecard of a policy on the benchmark, as a table, a mapping and text."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence, Sized
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
-from ksched.benchmark.suite import DEFAULT, Scenario, Suite, load_suite
+from ksched.benchmark.measurements import (
+    LESS_WORK,
+    LOSS,
+    MORE_WORK,
+    RIVAL,
+    WIN,
+    Measurements,
+    geometric_mean,
+    overall_score,
+    pool,
+)
+from ksched.benchmark.suite import DEFAULT, Suite, load_suite
 from ksched.common.encoding import printable
-from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT
-from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.work import WorkBySeed, shortfall
-from ksched.report.data.results import Results
 
-WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
-UNTESTED = "no CI"
-CANDIDATE = "candidate"
-"""The value of the axis ``policy`` for the policy under test."""
-_FLOOR_S = 1.0
-"""Shorter times count as this long, so that ratios stay finite."""
-
-
-@dataclass(frozen=True)
-class Measurements:
-    """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
-
-    If the replicates are windows of one replay, ``whole`` has each policy's value over all of it.
-    """
-
-    values: Mapping[str, Sequence[float]]
-    work: Mapping[str, WorkBySeed]
-    whole: Mapping[str, float] = field(default_factory=dict)
-
-    def did_less(self, policy: str, other: str) -> bool:
-        """Return whether a policy completed less work than another."""
-        if math.isnan(self.mean(policy)):  # nothing was served
-            return True
-        return shortfall(self.work.get(policy, {}), self.work.get(other, {})) is not None
-
-    def mean(self, policy: str) -> float:
-        """Return a policy's value over the whole replay, or its mean over the draws."""
-        return self.whole[policy] if self.whole else float(np.mean(self.values[policy]))
-
-    def logs(self, policy: str) -> npt.NDArray[np.float64]:
-        """Return the logarithm of each replicate's value."""
-        return np.asarray(np.log(np.maximum(self.values[policy], _FLOOR_S)))
-
-    def speedup(self, policy: str, baseline: str = DEFAULT) -> float:
-        """Return baseline / policy of the whole replay, or its geometric mean over draws; NaN after less work."""
-        if self.did_less(policy, baseline):
-            return math.nan
-        if self.whole:
-            return max(self.whole[baseline], _FLOOR_S) / max(self.whole[policy], _FLOOR_S)
-        return math.exp((self.logs(baseline) - self.logs(policy)).mean())
-
-    def judge(self, policy: str, baseline: str) -> tuple[str, float, float]:
-        """Return the verdict on a policy against one baseline, and the interval of its speed-up."""
-        if self.did_less(policy, baseline):
-            return LESS_WORK, math.nan, math.nan
-        if self.did_less(baseline, policy):
-            return MORE_WORK, math.nan, math.nan
-        own, other = self.logs(policy), self.logs(baseline)
-        if np.array_equal(own, other, equal_nan=True):
-            return EQUAL, math.nan, math.nan
-        if self.whole:  # the speed-up is exact for the trace, and its windows are not independent
-            return UNTESTED, math.nan, math.nan
-        gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
-        low, high = math.exp(gain.low), math.exp(gain.high)
-        if math.isnan(gain.low):
-            return UNTESTED, low, high
-        return WIN if gain.low > 0 else LOSS if gain.high < 0 else UNDECIDED, low, high
-
-
-def _confidence(policies: Sized) -> float:
-    """Apply Bonferroni's correction to the intervals themselves, so that an interval and its verdict always agree."""
-    return 1 - SIGNIFICANT / max(len(policies) - 1, 1)
-
-
-def measure(results: Results, scenario: Scenario) -> Measurements:
-    """Compute a scenario's metric for all its runs."""
-    grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in results.axes["policy"] else DEFAULT})
-    objective, policies = scenario.objective(), results.axes["policy"]
-    (workload,), measured = grid.workloads, Values([objective])
-    measured.add(grid, per_window=[objective])
-    found = {policy: measured.replicates(Key(workload, policy, scenario.metric, "")) for policy in policies}
-    values = {policy: [found[policy].get(seed, math.nan) for seed, _ in grid.of(workload)] for policy in policies}
-    work = measured.work()[workload] if scenario.needs_equal_work else {}
-    if not grid.continuous:
-        return Measurements(values, work)
-    whole = dict.fromkeys(policies, math.nan) | {key.policy: mean for key, mean in measured.means().items()}
-    return Measurements(values, work, whole)
-
-
-def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:
-    """Return the geometric mean speed-up over the default profile; NaN unless every generated scenario has one."""
-    speedups = [measurements[name].speedup(policy) if name in measurements else math.nan for name in suite.scored]
-    return math.exp(np.log(speedups).mean())
+_LEGEND = """Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).
+Intervals are over workload draws or windows, Bonferroni-corrected per scenario.
+n.s.: not significant. no CI: the windows of the replay are not independent.
+This score says little about real traces; suite 3 scores on those (--suite 3)."""
+_LEGEND_WITH_TAILS = """Speed-up: baseline / policy, so above 1 is better. Ceiling: if no job waited.
+Intervals are over periods or draws, Bonferroni-corrected per scenario.
+n.s.: not significant."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -135,30 +62,36 @@ class Scorecard:
 
     @property
     def score(self) -> float:
-        """The geometric mean speed-up over the default profile on the generated scenarios, or NaN."""
+        """The geometric mean speed-up over the default profile on the scored scenarios, or NaN."""
         return overall_score(self.suite, self.measurements, self.policy)
 
     def to_dict(self) -> dict[str, float | str]:
         """Return ``combined_score``, and each scenario's speed-up over the default profile and its metric.
 
-        The score is the geometric mean speed-up on the generated scenarios that ran, or on all if none of them did. It
-        is 0, with an ``error``, if the policy completed less work in any scenario.
+        The score is the geometric mean speed-up on the scored scenarios that ran, or on all if none of them did. It
+        is 0, with an ``error``, if the policy completed less work in any scenario. Suite 3 adds each scenario's
+        ``ceiling``, ``job_completion_p99_speedup`` and ``job_wait_max_speedup``.
         """
         speedups = {name: one.speedup(self.policy) for name, one in self.measurements.items()}
         scored = [speedups[name] for name in self.suite.scored if name in speedups] or list(speedups.values())
-        found: dict[str, float | str] = {"combined_score": math.exp(np.log(scored).mean())}
+        figures: dict[str, float | str] = {"combined_score": geometric_mean(scored)}
         for name, speedup in speedups.items():
             if not math.isnan(speedup):
-                metric = self.suite.scenarios[name].metric
-                found |= {f"{name}.speedup": speedup, f"{name}.{metric}": self.measurements[name].mean(self.policy)}
+                measured = self.measurements[name]
+                own = {"speedup": speedup, self.suite.scenarios[name].metric: measured.mean(self.policy)}
+                own |= self._tails(measured, DEFAULT)
+                figures |= {f"{name}.{key}": value for key, value in own.items()}
         if behind := [name for name, speedup in speedups.items() if math.isnan(speedup)]:
             error = f"the policy completed less work than the default profile in: {', '.join(behind)}"
-            found |= {"combined_score": 0.0, "error": error}
-        return found
+            figures |= {"combined_score": 0.0, "error": error}
+        return figures
 
     @cached_property
     def frame(self) -> pd.DataFrame:
-        """One row per scenario and baseline: both means, the speed-up, its interval and the verdict."""
+        """One row per scenario and baseline: both means, the speed-up, its interval and the verdict.
+
+        Suite 3 adds the ceiling and the speed-ups of the tails over that baseline, named as in :meth:`to_dict`.
+        """
         return pd.DataFrame([row for name, one in self.measurements.items() for row in self._rows(name, one)])
 
     def _rows(self, scenario: str, measured: Measurements) -> Iterator[dict[str, Any]]:
@@ -180,45 +113,84 @@ class Scorecard:
                 "better_in": int((own < other).sum()),
                 "replicates": len(own),
                 "verdict": verdict,
+                **self._tails(measured, baseline),
             }
 
+    def _tails(self, measured: Measurements, baseline: str) -> dict[str, float]:
+        if not measured.tails:
+            return {}
+        speedups = {f"{name}_speedup": tail.speedup(self.policy, baseline) for name, tail in measured.tails.items()}
+        return speedups | {"ceiling": measured.ceiling(baseline)}
+
     def __repr__(self) -> str:
-        lines = [f"{self.name} on {self.suite.title}", "", *self._table(), "", *self._findings()]
-        lines += [
-            "",
-            "Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).",
-            "Intervals are over workload draws or windows, Bonferroni-corrected per scenario.",
-            "n.s.: not significant. no CI: the windows of the replay are not independent.",
-        ]
+        table = self._table_with_tails() if self.suite.tails else self._table()
+        legend = _LEGEND_WITH_TAILS if self.suite.tails else _LEGEND
+        lines = [f"{self.name} on {self.suite.title}", "", *_aligned(list(table)), "", *self._findings(), "", legend]
         if self.missing:
             lines.append(f"Skipped without their data (see --data): {', '.join(self.missing)}.")
         return printable("\n".join(lines))
 
-    def _table(self) -> list[str]:
-        rows = [("scenario", "baseline", "speed-up [95% CI]", "better", "verdict")]
+    def _table(self) -> Iterator[Sequence[str]]:
+        yield "scenario", "baseline", "speed-up [95% CI]", "better", "verdict"
         for row in self.frame.to_dict("records"):
-            interval = "" if math.isnan(row["low"]) else f" [{row['low']:.3f}, {row['high']:.3f}]"
-            numbers = (f"{row['speedup']:.3f}{interval}", f"{row['better_in']} of {row['replicates']}")
-            speedup, count = ("-", "-") if math.isnan(row["speedup"]) else numbers
             scenario = row["scenario"] if row["baseline"] == DEFAULT else ""
-            rows.append((scenario, row["baseline"], speedup, count, row["verdict"]))
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+            speedup = _ratio_text(row["speedup"], row["low"], row["high"], digits=3)
+            count = "-" if math.isnan(row["speedup"]) else f"{row['better_in']} of {row['replicates']}"
+            yield scenario, row["baseline"], speedup, count, row["verdict"]
+
+    def _table_with_tails(self) -> Iterator[Sequence[str]]:
+        yield "speed-up over", "mean JCT [95% CI]", "verdict", "ceiling", *self.suite.tails.values()
+        columns = ["ceiling", *(f"{name}_speedup" for name in self.suite.tails)]
+        for row in self.frame.to_dict("records"):
+            baseline = f"{row['scenario']}: {DEFAULT}" if row["baseline"] == DEFAULT else f"  {row['baseline']}"
+            speedup = _ratio_text(row["speedup"], row["low"], row["high"])
+            yield baseline, speedup, row["verdict"], *(_ratio_text(row[column]) for column in columns)
 
     def _findings(self) -> Iterator[str]:
         frame = self.frame
-        won, lost = frame["verdict"].isin([WIN, MORE_WORK]), frame["verdict"].isin([LOSS, LESS_WORK])
+        won = frame["verdict"].isin([WIN, MORE_WORK])
+        lost = frame["verdict"].isin([LOSS, LESS_WORK])
         for title, rows in (
             ("Beats the default", won & (frame["baseline"] == DEFAULT)),
             ("Beats every baseline", won.groupby(frame["scenario"]).transform("all")),
             ("Loses to a baseline", lost),
         ):
             yield f"{title}: {', '.join(frame['scenario'][rows].unique()) or 'nowhere'}"
-        if not self.measurements.keys() >= set(self.suite.scored):
-            yield "No score: it needs all generated scenarios."
-        elif math.isnan(self.score):
+        if absent := [name for name in self.suite.scored if name not in self.measurements]:
+            yield f"No score: it also needs {', '.join(absent)}."
+            return
+        if math.isnan(self.score):
             yield "No score: the policy completed less work than the default profile."
-        else:
-            name = self.suite.leader()
-            best = self.suite.scores()[name]["score"]
-            yield f"Score: {self.score:.2f} (default 1.00; best shipped: {name} {best:.2f})"
+            return
+        leader = self.suite.leader()
+        scale = f"default 1.00; best shipped: {leader} {self.suite.scores()[leader]['score']:.2f}"
+        if self.suite.tails:
+            yield from self._against_the_strongest()
+            scale += f"; ceiling {geometric_mean(one.ceiling() for one in self.measurements.values()):.2f}"
+        yield f"Score: {self.score:.2f} ({scale})"
+
+    def _against_the_strongest(self) -> Iterator[str]:
+        """Test the mean and each tail over all workloads, against the strongest baseline of each scenario."""
+        means = [(measured, self.suite.leader(name)) for name, measured in self.measurements.items()]
+        comparisons = {"mean JCT": pool(self.policy, means)}
+        for name, heading in self.suite.tails.items():
+            comparisons[heading] = pool(self.policy, [(measured.tails[name], rival) for measured, rival in means])
+        rows = []
+        for heading, pooled in comparisons.items():
+            verdict, low, high = pooled.judge(self.policy, RIVAL)
+            rows.append((f"  {heading}", _ratio_text(pooled.speedup(self.policy, RIVAL), low, high), verdict))
+        yield "Over all scenarios, against the strongest baseline of each:"
+        yield from _aligned(rows)
+
+
+def _ratio_text(ratio: float, low: float = math.nan, high: float = math.nan, *, digits: int = 2) -> str:
+    if math.isnan(ratio):
+        return "-"
+    if math.isnan(low):
+        return f"{ratio:.{digits}f}"
+    return f"{ratio:.{digits}f} [{low:.{digits}f}, {high:.{digits}f}]"
+
+
+def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]

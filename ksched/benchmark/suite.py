@@ -1,4 +1,4 @@
-"""The scenarios, metrics and baselines of the benchmark, read from suite.yaml and the folder scores."""
+"""The scenarios, metrics and baselines of the benchmark, read from the suites' files and the folder scores."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 import math
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -19,11 +20,15 @@ from ksched.errors import InputError
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, metric
 from ksched.traces.formats import trace_format
+from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload
 from ksched.traces.sources import DATA_VARIABLE, data_folder
 
 DEFAULT = "default"
 FOLDER = Path(__file__).parent
-LATEST, MAIN = 2, "main"
+FILES = {1: "suite.yaml", 2: "suite.yaml", 3: "suite-3.yaml"}
+DEFAULT_SUITE = 2
+"""Programs that name no suite rely on its scenarios, and on its working offline."""
+MAIN = "main"
 URGENT_WEIGHT = 4
 
 
@@ -50,21 +55,42 @@ def weighted_jct(run: RunTables) -> float:
     return float(np.average(times, weights=weights)) if len(times) else math.nan
 
 
+@metric("nominal_jct", title="JCT without waiting", unit="s", better="lower")
+def nominal_jct(run: RunTables) -> float:
+    """Mean job completion time if no job ever waited, which no policy can undercut."""
+    return float(run.jobs["nominal_s"].mean())
+
+
+class Periods(Options):
+    """Disjoint periods of a public trace. Each is the named workload ``like`` with ``changes`` and its own fields."""
+
+    like: str
+    changes: dict[str, Any]
+    each: tuple[dict[str, Any], ...]
+
+    def workloads(self) -> list[NamedWorkload]:
+        """Return the definition of each period."""
+        model = replace(NAMED_WORKLOADS[self.like], **self.changes)
+        return [replace(model, name=f"{model.data_set.name}-day-{own['first_day']}", **own) for own in self.each]
+
+
 class Scenario(Options):
     """An experiment without policies, and the metric (lower is better) that ranks them.
 
-    A scenario on a public trace has no stored scores, so it names its ``baselines``.
+    Its replicates are ``periods`` of a public trace, or else those of the experiment's trace. If that is public, the
+    scenario is optional and has no stored scores, so it names its ``baselines``.
     """
 
     description: str
-    experiment: dict[str, Any]
+    experiment: dict[str, Any] = Field(default_factory=dict)
+    periods: Periods | None = None
     metric: str = "job_completion_mean"
     baselines: tuple[str, ...] = ()
 
     @property
     def public_trace(self) -> str | None:
-        """The name of its trace; None if the workload is generated."""
-        name: str | None = self.experiment["trace"].get("name")
+        """The name of an optional scenario's trace; otherwise None."""
+        name: str | None = self.experiment.get("trace", {}).get("name")
         return name
 
     @property
@@ -77,7 +103,7 @@ class Scenario(Options):
         return all_metrics([service_demand_ratio, replica_wait, weighted_jct])[self.metric]
 
     def is_available(self, data: Path | None) -> bool:
-        """Return whether the workload is generated, or its files are in ``data`` or $KSCHED_DATA."""
+        """Return whether the scenario is required, or its files are in ``data`` or $KSCHED_DATA."""
         if self.public_trace is None:
             return True
         if data is None and not os.environ.get(DATA_VARIABLE):
@@ -87,33 +113,51 @@ class Scenario(Options):
 
 
 class Stage(Options):
-    """How a stage of a suite departs from the scenarios as they are written. ``public``: it has the public traces."""
+    """How a stage of a suite departs from the scenarios as they are written.
+
+    Attributes:
+        common: Further experiment keys.
+        scale: The factor on the nodes and pods of generated workloads.
+        first_draw: The number of its first draw or period.
+        draws: How many it has.
+        public: Whether it has the optional scenarios.
+        leader_only: Whether only the best shipped policy has stored scores.
+    """
 
     common: dict[str, Any] = Field(default_factory=dict)
     scale: int = 1
     first_draw: int = 1
+    draws: int = 6
     public: bool = True
+    leader_only: bool = False
 
     def applied(self, scenario: Scenario) -> Scenario:
-        """Return a scenario with this stage's size and draws."""
+        """Return a scenario with this stage's size and replicates."""
         if scenario.public_trace is not None:
             return scenario
+        last = self.first_draw + self.draws - 1
+        if scenario.periods is not None:
+            periods = scenario.periods.model_copy(update={"each": scenario.periods.each[self.first_draw - 1 : last]})
+            return scenario.model_copy(update={"periods": periods})
         trace = scenario.experiment["trace"]
         pools = [pool | {"count": pool["count"] * self.scale} for pool in trace["generate"]["pools"]]
         generate = trace["generate"] | {"pods": trace["generate"]["pods"] * self.scale, "pools": pools}
-        last = self.first_draw + trace["replicates"]["draws"] - 1
         keys = {"trace": trace | {"generate": generate, "replicates": {"draws": last}}}
         seeds = {"axes": {"seed": list(range(self.first_draw, last + 1))}}
         return scenario.model_copy(update={"experiment": scenario.experiment | keys | seeds})
 
 
 class Suite(Options):
-    """The content of suite.yaml, for one ``stage`` of one ``version``."""
+    """The content of a suite's file, for one ``stage`` of one ``version``.
 
-    version: int = LATEST
+    ``tails`` has the metrics that are shown beside the mean, with their headings. Such a suite also has ceilings.
+    """
+
+    version: int = DEFAULT_SUITE
     stage: str = MAIN
     stages: dict[int, dict[str, Stage]]
     policies: dict[str, dict[str, Any]]
+    tails: dict[str, str] = Field(default_factory=dict)
     common: dict[str, Any]
     scenarios: dict[str, Scenario]
 
@@ -124,7 +168,7 @@ class Suite(Options):
 
     @property
     def first_stage(self) -> Suite:
-        """The smallest stage of this version, on which every shipped policy is scored."""
+        """The stage of this version whose stored scores select the baselines."""
         return load_suite(self.version, next(iter(self.stages[self.version])))
 
     @property
@@ -133,13 +177,13 @@ class Suite(Options):
         return FOLDER / "scores" / f"{self.version}-{self.stage}.json"
 
     def scores(self) -> dict[str, dict[str, float | None]]:
-        """Read the ``score`` and the speed-up by scenario of shipped policies: in later stages, only of the leader."""
+        """Read the ``score`` and the speed-up by scenario of the shipped policies."""
         return dict(json.loads(self.scores_file.read_text(encoding="utf-8"))["policies"])
 
-    def leader(self) -> str:
-        """Return the shipped policy with the best score in the first stage."""
+    def leader(self, scenario: str = "score") -> str:
+        """Return the shipped policy that leads the first stage, overall or in one scenario."""
         scores = self.first_stage.scores()
-        return max(scores, key=lambda name: scores[name]["score"] or 0)
+        return max(scores, key=lambda name: scores[name][scenario] or 0)
 
     @property
     def shipped(self) -> dict[str, Any]:
@@ -148,7 +192,7 @@ class Suite(Options):
 
     @property
     def scored(self) -> list[str]:
-        """The scenarios that count towards the score: the generated ones, which every installation has."""
+        """The scenarios that count towards the score: all but the optional ones."""
         return [name for name, scenario in self.scenarios.items() if scenario.public_trace is None]
 
     def select(self, names: Sequence[str], data: Path | None) -> list[str]:
@@ -171,11 +215,11 @@ class Suite(Options):
 
 
 @cache
-def load_suite(version: int = LATEST, stage: str = MAIN) -> Suite:
+def load_suite(version: int = DEFAULT_SUITE, stage: str = MAIN) -> Suite:
     """Read a stage of a suite; raise InputError if there is none."""
-    written = validated(Suite, read_document(FOLDER / "suite.yaml", "benchmark suite"))
-    if version not in written.stages:
-        raise InputError(f"there is no suite {version!r}", hint=f"choose from {', '.join(map(str, written.stages))}")
+    if version not in FILES:
+        raise InputError(f"there is no suite {version!r}", hint=f"choose from {', '.join(map(str, FILES))}")
+    written = validated(Suite, read_document(FOLDER / FILES[version], "benchmark suite"))
     if (changes := written.stages[version].get(stage)) is None:
         raise InputError(f"suite {version} has no stage {stage!r}", hint=f"it has {', '.join(written.stages[version])}")
     scenarios = {

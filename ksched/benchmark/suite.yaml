@@ -1,5 +1,4 @@
-# The benchmark suites. Do not change `common` or `scenarios` for a released suite: add one to `stages` instead.
-# After a change to `policies`, regenerate the scores of the latest suite: python -m ksched.benchmark
+# Benchmark suites 1 and 2. They are released: change only `policies`, and then run python -m ksched.benchmark
 
 # The stages of each suite. `scale` multiplies the nodes and pods of the generated scenarios, and `common` is added below.
 stages:
@@ -7,8 +6,8 @@ stages:
     main: {}
   2:
     quick: {common: &restart {on_preemption: restart}, public: false}
-    main: {common: *restart, scale: 4}
-    held-out: {common: *restart, scale: 4, first_draw: 7, public: false}
+    main: {common: *restart, scale: 4, leader_only: true}
+    held-out: {common: *restart, scale: 4, first_draw: 7, public: false, leader_only: true}
 
 # Shipped policies, by kind. In each scenario, the best of each kind is a baseline.
 policies:
@@ -49,7 +48,6 @@ scenarios:
     metric: service_demand_ratio
     experiment:
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 1
           pods: 150
@@ -87,7 +85,6 @@ scenarios:
     description: Memory-bound batch jobs on small and large nodes
     experiment:
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 2
           pods: 150
@@ -113,7 +110,6 @@ scenarios:
     description: Jobs on fractions of a GPU beside jobs on whole GPUs
     experiment:
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 3
           pods: 150
@@ -133,7 +129,6 @@ scenarios:
     description: Training jobs whose pods must start together
     experiment:
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 4
           pods: 120
@@ -154,7 +149,6 @@ scenarios:
     metric: weighted_jct
     experiment:
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 5
           pods: 150
@@ -178,7 +172,6 @@ scenarios:
           - {mtbf: 8h, repair: 10m, node_crash: {share: 1}}
           - {mtbf: 40m, repair: 5m, node_crash: {labels: {generation: old}}}
       trace:
-        replicates: {draws: 6}
         generate:
           seed: 6
           pods: 80

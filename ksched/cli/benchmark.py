@@ -23,10 +23,8 @@ def benchmark(
     scenario: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="Run only this scenario; repeatable.")
     ] = None,
-    suite: Annotated[int, typer.Option(help="The version of the suite: 1 or 2.")] = 2,
-    stage: Annotated[
-        str, typer.Option(help="quick (a quarter of the size), main, or held-out (other draws).")
-    ] = "main",
+    suite: Annotated[int, typer.Option(help="3 scores on real traces, which it downloads; 1 and 2 work offline.")] = 2,
+    stage: Annotated[str, typer.Option(help="quick (smaller), main, or held-out (other draws and periods).")] = "main",
     time_limit: Annotated[
         str | None, typer.Option(metavar="DURATION", help="Fail if a run takes longer than this, such as 30s.")
     ] = None,

@@ -89,7 +89,7 @@ def load_trace(
             if (folder / text / MANIFEST).is_file():
                 return read_trace(folder / text)
     if text in NAMED_WORKLOADS:
-        return _load_workload(NAMED_WORKLOADS[text], data)
+        return load_workload(NAMED_WORKLOADS[text], data)
     if text in format_names():
         return read_format(text, "", data)
     if path.is_file():
@@ -105,7 +105,7 @@ def load_trace(
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
 
 
-def _load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
+def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
     """Build a named workload from the user's files, or else from the cache, downloading what that lacks."""
     if data is not None and not data.exists():
         raise InputError("there is no such folder", where=str(data))
@@ -126,8 +126,14 @@ def _load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
 
 @lru_cache(maxsize=len(NAMED_WORKLOADS))
 def _built_workload(workload: NamedWorkload, folder: Path, digest: str) -> Trace:
-    """Read and edit a public trace once per process, not once per draw. ``digest`` only keys the cache."""
-    return build_workload(workload, load_trace(workload.source, data=folder))
+    """Edit a public trace once per process, not once per draw. ``digest`` only keys the cache."""
+    return build_workload(workload, _source_trace(workload.source, folder, digest))
+
+
+@lru_cache(maxsize=1)
+def _source_trace(source: str, folder: Path, digest: str) -> Trace:
+    """Read a public trace once for several of its periods."""
+    return load_trace(source, data=folder)
 
 
 def read_format(name: str, variant: str = "", data: Path | None = None, initial: Path | None = None) -> Trace:

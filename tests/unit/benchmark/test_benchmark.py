@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from ksched.benchmark import Scorecard, run_benchmark
+from ksched.benchmark.measurements import Measurements
 from ksched.benchmark.run import plan_scenario
-from ksched.benchmark.scorecard import Measurements
 from ksched.benchmark.suite import Suite, load_suite
 from ksched.errors import InputError
 from ksched.experiments.identity import canonical_json, sha256

@@ -1,0 +1,144 @@
+"""Measure the runs of a benchmark scenario, and derive speed-ups and verdicts."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence, Sized
+from dataclasses import dataclass, field, replace
+
+import numpy as np
+import numpy.typing as npt
+
+from ksched.benchmark.suite import DEFAULT, Scenario, Suite, nominal_jct
+from ksched.report import statistics
+from ksched.report.analysis.comparison import SIGNIFICANT
+from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.means import Key, Values
+from ksched.report.analysis.work import WorkBySeed, shortfall
+from ksched.report.data.results import Results
+from ksched.report.metrics.registry import all_metrics
+
+WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
+UNTESTED = "no CI"
+CANDIDATE = "candidate"
+"""The value of the axis ``policy`` for the policy under test."""
+RIVAL = "rival"
+_FLOOR_S = 1.0
+"""Shorter times count as this long, so that ratios stay finite."""
+
+
+@dataclass(frozen=True)
+class Measurements:
+    """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
+
+    If the replicates are windows of one replay, ``whole`` has each policy's value over all of it. ``tails`` has the
+    measurements of further metrics, and ``nominal`` each replicate's mean JCT without any waiting.
+    """
+
+    values: Mapping[str, Sequence[float]]
+    work: Mapping[str, WorkBySeed]
+    whole: Mapping[str, float] = field(default_factory=dict)
+    tails: Mapping[str, Measurements] = field(default_factory=dict)
+    nominal: Sequence[float] = ()
+
+    def did_less(self, policy: str, other: str) -> bool:
+        """Return whether a policy completed less work than another."""
+        if math.isnan(self.mean(policy)):  # nothing was served
+            return True
+        return shortfall(self.work.get(policy, {}), self.work.get(other, {})) is not None
+
+    def mean(self, policy: str) -> float:
+        """Return a policy's value over the whole replay, or its mean over the draws."""
+        return self.whole[policy] if self.whole else float(np.mean(self.values[policy]))
+
+    def logs(self, policy: str) -> npt.NDArray[np.float64]:
+        """Return the logarithm of each replicate's value."""
+        return np.asarray(np.log(np.maximum(self.values[policy], _FLOOR_S)))
+
+    def speedup(self, policy: str, baseline: str = DEFAULT) -> float:
+        """Return baseline / policy of the whole replay, or its geometric mean over draws; NaN after less work."""
+        if self.did_less(policy, baseline):
+            return math.nan
+        if self.whole:
+            return max(self.whole[baseline], _FLOOR_S) / max(self.whole[policy], _FLOOR_S)
+        return math.exp((self.logs(baseline) - self.logs(policy)).mean())
+
+    def ceiling(self, baseline: str = DEFAULT) -> float:
+        """Return the speed-up of a cluster in which no job waits."""
+        return math.exp((self.logs(baseline) - np.log(self.nominal)).mean())
+
+    def judge(self, policy: str, baseline: str) -> tuple[str, float, float]:
+        """Return the verdict on a policy against one baseline, and the interval of its speed-up."""
+        if self.did_less(policy, baseline):
+            return LESS_WORK, math.nan, math.nan
+        if self.did_less(baseline, policy):
+            return MORE_WORK, math.nan, math.nan
+        own, other = self.logs(policy), self.logs(baseline)
+        if np.array_equal(own, other, equal_nan=True):
+            return EQUAL, math.nan, math.nan
+        if self.whole:  # the speed-up is exact for the trace, and its windows are not independent
+            return UNTESTED, math.nan, math.nan
+        gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
+        low, high = math.exp(gain.low), math.exp(gain.high)
+        if math.isnan(gain.low):
+            return UNTESTED, low, high
+        return WIN if gain.low > 0 else LOSS if gain.high < 0 else UNDECIDED, low, high
+
+
+def _confidence(policies: Sized) -> float:
+    """Apply Bonferroni's correction to the intervals themselves, so that an interval and its verdict always agree."""
+    return 1 - SIGNIFICANT / max(len(policies) - 1, 1)
+
+
+def measure(results: Results, scenario: Scenario, tails: Iterable[str] = ()) -> Measurements:
+    """Compute a scenario's metric for all its runs. With ``tails``, also compute those metrics and the ceiling."""
+    policies = results.axes["policy"]
+    grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in policies else policies[0]})
+    objective = scenario.objective()
+    tail_metrics = [all_metrics()[name] for name in tails]
+    measured = Values([objective, *tail_metrics, nominal_jct] if tail_metrics else [objective])
+    measured.add(grid, per_window=[objective])
+    replicates = [(workload, seed) for workload in grid.workloads for seed, _ in grid.of(workload)]
+
+    def values_of(metric: str) -> dict[str, list[float]]:
+        return {
+            policy: [
+                measured.replicates(Key(workload, policy, metric, "")).get(seed, math.nan)
+                for workload, seed in replicates
+            ]
+            for policy in policies
+        }
+
+    work: dict[str, WorkBySeed] = {}
+    if scenario.needs_equal_work:
+        for policy, workloads in measured.work_by_policy().items():
+            work[policy] = {f"{name}/{seed}": done for name, seeds in workloads.items() for seed, done in seeds.items()}
+    measurements = Measurements(values_of(scenario.metric), work)
+    if grid.continuous:
+        means = {key.policy: mean for key, mean in measured.means().items()}
+        return replace(measurements, whole=dict.fromkeys(policies, math.nan) | means)
+    if not tail_metrics:
+        return measurements
+    by_tail = {tail.name: Measurements(values_of(tail.name), work) for tail in tail_metrics}
+    return replace(measurements, tails=by_tail, nominal=values_of(nominal_jct.name)[policies[0]])
+
+
+def pool(policy: str, scenarios: Iterable[tuple[Measurements, str]]) -> Measurements:
+    """Join the replicates of scenarios, each given with a rival, as one comparison of a policy with ``RIVAL``."""
+    values: dict[str, list[float]] = {policy: [], RIVAL: []}
+    for measured, rival in scenarios:
+        values[policy] += measured.values[policy]
+        values[RIVAL] += measured.values[rival]
+    return Measurements(values, {})
+
+
+def geometric_mean(ratios: Iterable[float]) -> float:
+    """Return the geometric mean; NaN if any ratio is."""
+    return math.exp(np.log(list(ratios)).mean())
+
+
+def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:
+    """Return the geometric mean speed-up over the default profile; NaN unless every scored scenario has one."""
+    if not measurements.keys() >= set(suite.scored):
+        return math.nan
+    return geometric_mean(measurements[name].speedup(policy) for name in suite.scored)
