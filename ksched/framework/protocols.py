@@ -619,12 +619,12 @@ def had_point(cls: type, point: str) -> bool:
     return any(hasattr(vars(base).get(POINTS[point]), "is_retired") for base in cls.__mro__)
 
 
+SHIPPED_PACKAGES = ("ksched", "ksched_plugins")
+
+
 def is_shipped(plugin: object) -> bool:
     """Return whether ksched ships a plugin or its class. A user's subclass is not shipped."""
-    return (plugin if isinstance(plugin, type) else type(plugin)).__module__.partition(".")[0] in (
-        "ksched",
-        "ksched_plugins",
-    )
+    return (plugin if isinstance(plugin, type) else type(plugin)).__module__.partition(".")[0] in SHIPPED_PACKAGES
 
 
 def is_resource_filter(plugin: object) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -26,7 +26,7 @@ from ksched.framework.plugin_watch import watching_plugins
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
-from ksched.runs.direct.omitted import PLUGIN_READS, NeedsFullModel, watching_for_handovers
+from ksched.runs.direct.omitted import NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.jobs.ledger import JobLedger
@@ -36,7 +36,7 @@ from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import expected_pods, release_trace, setup_source, shapes, trace_of
-from ksched.runs.unobserved import message_observers, omit_refreshes
+from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables import UnknownName, noting_unknown_names
@@ -80,14 +80,14 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
             try:
                 with rare_collections(), watching_for_handovers(), logged_kernel(log) as kernel:
                     simulation = Simulation(spec, progress, kernel, setup=setup, direct=not_direct is None)
-                    if not_direct is not None and observer is None:
-                        omit_refreshes(simulation.cluster)
-                    output = _complete(simulation, profile_plugins, observer)
+                    is_unobserved = not_direct is not None and observer is None
+                    with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
+                        output = _complete(simulation, profile_plugins, observer)
                     del simulation  # before the collection
             except NeedsFullModel as error:
                 if not_direct is None:
                     not_direct = str(error)
-                    if not_direct.startswith(PLUGIN_READS):  # it may compare conditions, or use resource versions
+                    if isinstance(error, OmittedFieldRead):
                         observer = observer or not_direct
                 elif observer is None:
                     observer = str(error)

@@ -6,14 +6,29 @@ write has no effect but on the load counters, which get it without the write.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
 
 from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.framework.decide.cached import is_cached
+from ksched.framework.protocols import SHIPPED_PACKAGES, is_shipped
+from ksched.objects import ObjectMeta
+from ksched.objects.core.pod import PodStatus
+from ksched.objects.machinery.base import KubeModel, values_of
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.cluster import changed_options
-from ksched.runs.direct.omitted import guarded
+from ksched.runs.direct.omitted import guarded, report_read
 from ksched.runs.feature import Setup
+
+_AFFECTED_FIELDS = (
+    (PodStatus, "conditions", "a pod's status.conditions"),
+    (ObjectMeta, "resource_version", "metadata.resourceVersion"),
+)
+"""The fields in which a refresh shows without a read of its message."""
+_is_omitting = ContextVar("is_omitting", default=False)
 
 
 def message_observers(setup: Setup) -> Iterator[str]:
@@ -34,10 +49,12 @@ def message_observers(setup: Setup) -> Iterator[str]:
         yield "extenders receive whole pods"
 
 
-def omit_refreshes(cluster: AssembledCluster) -> None:
-    """Stop refreshing messages. Whatever reads one from now on raises NeedsFullModel."""
+@contextmanager
+def omitting_refreshes(cluster: AssembledCluster) -> Iterator[None]:
+    """Stop refreshing messages. A read that could tell raises NeedsFullModel."""
     scheduler = cluster.scheduler
     if scheduler.jobs is not None:  # a job policy keeps waiting pods out of the queue, and writes messages of its own
+        yield
         return
     port = scheduler.cluster
     assert isinstance(port, ApiServerPort)
@@ -45,3 +62,35 @@ def omit_refreshes(cluster: AssembledCluster) -> None:
     scheduler.messages.are_refreshed = False
     if cluster.api.load is not None:
         scheduler.messages.on_omitted = cluster.api.count_scheduler_writes
+    plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
+    if not all(map(is_shipped, plugins)):
+        for model, name, title in _AFFECTED_FIELDS:
+            setattr(model, name, _WatchedField(name, title))
+    token = _is_omitting.set(True)
+    try:
+        yield
+    finally:
+        _is_omitting.reset(token)
+
+
+class _WatchedField:
+    """A field that only ksched's own code may read while refreshes are omitted. At other times it is an ordinary one.
+
+    The cluster's components read the same objects as plugins, so these cannot be guarded as on the direct path.
+    """
+
+    def __init__(self, name: str, title: str) -> None:
+        self._name = name
+        self._title = title
+
+    def __get__(self, model: KubeModel | None, owner: type) -> Any:
+        if model is None:  # pydantic would take a class attribute for a default
+            raise AttributeError(self._name)
+        if _is_omitting.get():
+            reader = sys._getframe(1).f_globals.get("__name__", "")
+            if reader.partition(".")[0] not in SHIPPED_PACKAGES:
+                report_read(self._title)
+        return values_of(model)[self._name]
+
+    def __set__(self, model: KubeModel, value: Any) -> None:
+        values_of(model)[self._name] = value

@@ -5,6 +5,7 @@
 
 import sys
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 from random import Random
 from unittest.mock import patch
@@ -72,7 +73,10 @@ def compare(scenario, folder):
         return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
 
     with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
-        with patch.object(Simulation, "retry_in_bulk", list_nothing), patch.object(simulation, "omit_refreshes"):
+        with (
+            patch.object(Simulation, "retry_in_bulk", list_nothing),
+            patch.object(simulation, "omitting_refreshes", nullcontext),
+        ):
             _, expected = run("single")
         with (
             patch.object(bulk_retries, "_BATCH", 7),

@@ -60,7 +60,7 @@ class Shortages:
         self._column_of[:] = _UNTRACKED
         self._size = 1
         self._position = self._usage.position
-        self._resources: list[int] = []
+        self._resources: Int64Array = np.zeros(0, dtype=np.int64)
         """The rows of the table's resources that any kind requests."""
         self._free: Int64Array = np.zeros((self._table.n, 0), dtype=np.int64)
         """[node, resource], as of ``_position``."""
@@ -70,8 +70,10 @@ class Shortages:
         """[resource, column]."""
         self._roles = np.zeros((self._table.n, 16), dtype=np.int8)
         """[node, column]."""
+        self._fits = np.zeros((self._table.n, 16), dtype=np.int8)
+        """[node, column]: 1 if the node has enough and is not excluded."""
         self._fitting: Int64Array = np.ones(16, dtype=np.int64)
-        """The number of nodes that have enough and are not excluded."""
+        """The sum of ``_fits`` over the nodes."""
         self._fingerprints: Int64Array = np.zeros(16, dtype=np.int64)
         self._priorities: Int64Array = np.zeros(16, dtype=np.int64)
         self._highest_priority = -(1 << 63)
@@ -91,42 +93,41 @@ class Shortages:
             return
         changed = self._usage.touched(self._position)
         self._position = self._usage.position
-        if not self._resources:
+        if not len(self._resources):
             return
         if changed is not None and len(changed) == 1:
-            self._update_nodes(slice(changed[0], changed[0] + 1))  # faster than an index array
+            self._fitting[: self._size] += self._update(changed[0])  # the usual case needs no sum
             return
         nodes = np.arange(table.n) if changed is None else np.asarray(changed)
         step = _MOST_COMPARISONS // self._size + 1
         for start in range(0, len(nodes), step):
-            self._update_nodes(nodes[start : start + step])
+            self._fitting[: self._size] += self._update(nodes[start : start + step]).sum(axis=0)
 
     def _free_on(self, nodes: Any) -> Int64Array:
         """Return the free amounts, [node, resource]. An overcommitted node still has room for a request of zero."""
         free: Int64Array = self._table.allocatable.T[nodes] - self._table.requested.T[nodes]
         return np.maximum(free.take(self._resources, -1), 0)
 
-    def _update_nodes(self, nodes: Any) -> None:
-        states = np.array([self._free[nodes], self._free_on(nodes)])
-        self._free[nodes] = states[1]
+    def _update(self, nodes: Any) -> Any:
+        """Follow the usage of one node or an array of nodes, and return the change of their ``_fits``."""
         columns = slice(self._size)
-        fitting, fingerprints = self._count(states, self._roles[nodes, columns], columns)
-        self._fitting[columns] += fitting[1] - fitting[0]
-        if fingerprints is not None:
-            self._fingerprints[columns] += fingerprints[1] - fingerprints[0]
+        requests = self._requests[:, columns]
+        roles = self._roles[nodes, columns]
+        free = self._free_on(nodes)
+        lacks = requests > free[..., np.newaxis]
+        if self._has_fingerprints:
+            lacked = requests > self._free[nodes][..., np.newaxis]
+            self._fingerprints[columns] += self._weigh(lacks.view(np.int8) - lacked.view(np.int8), roles)
+        self._free[nodes] = free
+        fits = _have_enough(lacks, roles)
+        change = fits - self._fits[nodes, columns]
+        self._fits[nodes, columns] = fits
+        return change
 
-    def _count(self, free: Int64Array, roles: Any, columns: slice) -> tuple[Int64Array, Int64Array | None]:
-        """Sum what nodes add to ``_fitting`` and the fingerprints, [state, column].
-
-        ``free`` is [state, node, resource], and ``roles`` is [node, column].
-        """
-        lacks = self._requests[:, columns] > free[..., np.newaxis]
-        fits = (roles == _LARGE_ENOUGH) > np.logical_or.reduce(lacks, axis=2)
-        fitting = np.add.reduce(fits, axis=1)
-        if not self._has_fingerprints:
-            return fitting, None
-        weights = self._weights.take(roles, axis=1).swapaxes(0, 1)
-        return fitting, np.add.reduce(lacks * weights, axis=(1, 2))
+    def _weigh(self, lacks: Any, roles: Any) -> Any:
+        """Sum what ``lacks``, [node, resource, column], add to each fingerprint. One node needs no first axis."""
+        terms = lacks * self._weights.take(roles, axis=1).swapaxes(0, -2)
+        return np.add.reduce(terms.reshape(-1, roles.shape[-1]))
 
     # -- adding kinds ---------------------------------------------------------------------------------------
 
@@ -172,6 +173,7 @@ class Shortages:
         if column == len(self._fitting):
             self._requests = grown(self._requests, 2 * column)
             self._roles = grown(self._roles, 2 * column)
+            self._fits = grown(self._fits, 2 * column)
             self._fitting = grown(self._fitting, 2 * column)
             self._fingerprints = grown(self._fingerprints, 2 * column)
             self._priorities = grown(self._priorities, 2 * column)
@@ -180,21 +182,22 @@ class Shortages:
             self._requests[position, column] = amount
         self._roles[:, column] = roles
         own = slice(column, column + 1)
-        fitting, fingerprints = self._count(self._free[np.newaxis], self._roles[:, own], own)
-        self._fitting[own] = fitting[0]
-        if fingerprints is not None:
-            self._fingerprints[own] = fingerprints[0] + fingerprint
+        lacks = self._requests[:, own] > self._free[..., np.newaxis]
+        self._fits[:, own] = _have_enough(lacks, self._roles[:, own])
+        self._fitting[column] = np.count_nonzero(self._fits[:, column])
+        if self._has_fingerprints:
+            self._fingerprints[own] = self._weigh(lacks, self._roles[:, own]) + fingerprint
         return column
 
     def _position_of(self, resource: str) -> int:
         row = self._table.resource_row(resource)
-        if row not in self._resources:
-            self._resources.append(row)
+        if row not in self._resources.tolist():
+            self._resources = np.append(self._resources, row)
             self._requests = np.pad(self._requests, ((0, 1), (0, 0)))
             weights = [0, self._hashes[resource, _LARGE_ENOUGH], self._hashes[resource, _TOO_SMALL]]
             self._weights = np.vstack([self._weights, np.array(weights, dtype=np.int64)])
             self._free = self._free_on(slice(self._table.n))
-        return self._resources.index(row)
+        return int(self._resources.tolist().index(row))
 
     def _reserve(self, kinds: int) -> None:
         if kinds > len(self._column_of):
@@ -228,6 +231,11 @@ class Shortages:
         if not self._is_decisive.get(kind) or self._nominator.nodes():
             return False
         return bool(self._fitting[self._column_of[kind]])
+
+
+def _have_enough(lacks: Any, roles: Any) -> Any:
+    """Return 1 for each node and column if the node lacks nothing and is not excluded, else 0."""
+    return ((roles == _LARGE_ENOUGH) > np.logical_or.reduce(lacks, axis=-2)).view(np.int8)
 
 
 def _is_reached_alike(entry: SignatureEntry, order: int) -> bool:

@@ -14,8 +14,6 @@ from ksched.objects.machinery.base import KubeModel, camel, copy_as, values_of
 
 ModelT = TypeVar("ModelT", bound=KubeModel)
 
-PLUGIN_READS = "a plugin reads"
-"""The beginning of the reason for a handover by an omitted field."""
 _KEPT_STATUS = (
     *("phase", "reason", "message", "qos_class", "start_time", "nominated_node_name"),
     *("resource_claim_statuses", "extended_resource_claim_status"),
@@ -26,7 +24,7 @@ _OMITTED: dict[type[KubeModel], tuple[str, Iterable[str]]] = {
     ReplicaSet: ("a ReplicaSet's ", ("status",)),
     Condition: ("the scheduler's ", ("message",)),
 }
-_reasons: ContextVar[list[str]] = ContextVar("reasons")
+_handovers: ContextVar[list[NeedsFullModel]] = ContextVar("handovers")
 
 
 class NeedsFullModel(BaseException):
@@ -36,26 +34,35 @@ class NeedsFullModel(BaseException):
     """
 
 
-def hand_over(reason: str) -> NoReturn:
+class OmittedFieldRead(NeedsFullModel):
+    """A plugin has read a field that is right only if the full model makes all writes."""
+
+
+def hand_over(reason: str, kind: type[NeedsFullModel] = NeedsFullModel) -> NoReturn:
     """Leave the direct path from within a plugin."""
-    _reasons.get([]).append(reason)
-    raise NeedsFullModel(reason)
+    _handovers.get([]).append(kind(reason))
+    raise kind(reason)
+
+
+def report_read(field: str) -> NoReturn:
+    """Hand over because a plugin has read an omitted field."""
+    hand_over(f"a plugin reads {field}", OmittedFieldRead)
 
 
 @contextmanager
 def watching_for_handovers() -> Iterator[None]:
     """Raise NeedsFullModel at the end of the block if a plugin or a library has caught it."""
-    reasons: list[str] = []
-    token = _reasons.set(reasons)
+    handovers: list[NeedsFullModel] = []
+    token = _handovers.set(handovers)
     try:
         yield
     except Exception:
-        if not reasons:
+        if not handovers:
             raise
     finally:
-        _reasons.reset(token)
-    if reasons:
-        raise NeedsFullModel(reasons[0])
+        _handovers.reset(token)
+    if handovers:
+        raise handovers[0]
 
 
 def guarded(model: ModelT) -> ModelT:
@@ -73,7 +80,7 @@ def _guarded_class(cls: Any) -> Any:
     prefix, omitted = _OMITTED[cls]
 
     def reporting(what: str) -> property:
-        return property(lambda self: hand_over(f"{PLUGIN_READS} {what}"))
+        return property(lambda self: report_read(what))
 
     def replaced(self: Any, **changes: Any) -> Any:
         return copy_as(derived, self, changes)

@@ -77,6 +77,26 @@ class ReadsMessages:
         return np.zeros(len(nodes), dtype=int)
 
 
+class ComparesConditions:
+    name = "ComparesConditions"
+
+    def __init__(self):
+        self.seen = {}
+
+    def pre_filter(self, cycle, pod):
+        conditions = pod.pod.status.conditions
+        cycle.record(message=f"{pod.name} {conditions == self.seen.get(pod.uid)}")
+        self.seen[pod.uid] = conditions
+
+
+class ReadsVersions:
+    name = "ReadsVersions"
+
+    def score(self, cycle, pod, nodes):
+        cycle.record(message=pod.pod.metadata.resource_version)
+        return np.zeros(len(nodes), dtype=int)
+
+
 @pytest.mark.parametrize("policy", [None, EveryThirdCall])
 def test_rejections_are_recorded_without_an_evaluation_for_each(policy):
     with counting(Framework, "schedule") as cycles, counting(Framework, "rejection") as probes:
@@ -103,16 +123,17 @@ def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes
 @pytest.mark.slow
 def test_unobserved_messages_are_written_once_but_count_as_load():
     with counting(ApiServerPort, "report_unschedulable") as writes:
-        result = replay(**CRASH)
+        result = replay(EveryThirdCall, **CRASH)
     assert writes.call_count <= len(result.table("pods"))
-    assert_same(result, replay(**CRASH, **PLAIN), "control_plane")
+    assert_same(result, replay(EveryThirdCall, **CRASH, **PLAIN), "control_plane")
 
 
 @pytest.mark.slow
-def test_a_plugin_reads_current_messages():
-    result = replay(ReadsMessages, **CRASH)
+@pytest.mark.parametrize("policy", [ReadsMessages, ComparesConditions, ReadsVersions])
+def test_a_plugin_that_could_tell_sees_all_writes(policy):
+    result = replay(policy, **CRASH)
     assert result.table("plugin_values")["message"].nunique() > 3
-    assert_same(result, replay(ReadsMessages, **CRASH, **PLAIN), "plugin_values")
+    assert_same(result, replay(policy, **CRASH, **PLAIN), "plugin_values")
 
 
 @pytest.mark.slow
