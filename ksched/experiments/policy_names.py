@@ -69,10 +69,23 @@ def is_profile_file(path: Path) -> bool:
     return path.suffix in (".yaml", ".yml", ".json") or (path.suffix != ".py" and os.path.isfile(path))
 
 
+def _is_in_file(name: str, base: Path) -> bool:
+    """Return whether a name is ``FILE`` or ``FILE:Class`` for a file that exists."""
+    if name.endswith(".py"):
+        return os.path.isfile(base / name)
+    file, _, class_name = name.rpartition(":")
+    return "+" not in class_name and os.path.isfile(base / file)
+
+
 def split_names(text: str, base: Path = Path(), where: str | None = None) -> list[str]:
     """Split ``A+B``, unless the plus sign is part of the path of a plugin's file. No part may be empty."""
-    file = text if text.endswith(".py") else text.rpartition(":")[0]
-    names = [text] if os.path.isfile(base / file) else text.split("+")
+    parts = text.split("+")
+    names = []
+    while parts:
+        lengths = (length for length in range(len(parts), 1, -1) if _is_in_file("+".join(parts[:length]), base))
+        length = next(lengths, 1)
+        names.append("+".join(parts[:length]))
+        del parts[:length]
     given = [name.strip() for name in names if name.strip()]
     if not given:
         hint = f"name one, such as {DEFAULT} or fcfs+best-fit; `ksched plugins list` shows what is installed"

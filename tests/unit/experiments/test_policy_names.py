@@ -17,6 +17,7 @@ from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
 from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.experiments.policy import PolicyFragment, scheduler_source
+from ksched.experiments.policy_names import split_names
 from ksched.framework.kubernetes.version import known_versions
 from ksched.traces import from_jobs, write_trace
 
@@ -184,3 +185,10 @@ def test_capacity_takes_the_estimates_that_a_name_implies(tmp_path):
     output = " ".join(CliRunner().invoke(app, [*command, "fcfs"]).stdout.split())
     assert "shortest-oracle 1 node" in output and "fcfs 2 nodes" in output
     assert "need different estimates" in str(CliRunner().invoke(app, [*command, "backfill"]).exception)
+
+
+@pytest.mark.parametrize("plugin", ["mine.py", "mine.py:Mine", "a+b.py", "a+b.py:Mine"])
+def test_a_file_combines_with_other_names_on_either_side(plugin, tmp_path):
+    (tmp_path / plugin.partition(":")[0]).touch()
+    for names in ([plugin], [plugin, "BestFit"], ["Fifo", plugin], ["Fifo", plugin, "BestFit"]):
+        assert split_names("+".join(names), tmp_path) == names
