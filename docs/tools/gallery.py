@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import inspect
 import io
+import json
 import tokenize
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -12,8 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from markup import markdown_table
+from scipy.stats import spearmanr
 
-from ksched.benchmark.suite import load_suite
+from ksched.benchmark.suite import Suite, load_suite
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import points_of
 
@@ -48,7 +50,7 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     for name, cls in plugins.items():
         folders[folder_of(cls)][name] = cls
     own = folders.pop(THE_SCHEDULER)
-    parts = [_INTRODUCTION, *_scores()]
+    parts = [_INTRODUCTION, *_scores_of_suite_3(), *_scores_of_suite_2()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
         header = ["policy", "idea", "source", "claim", "measured in", "lines", "configuration"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
@@ -63,18 +65,42 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     return "\n\n".join(parts)
 
 
-def _scores() -> list[str]:
-    suite = load_suite().first_stage
-    columns = ["score", *suite.scored]
-    ranked = sorted(suite.scores().items(), key=lambda item: -(item[1]["score"] or 0))
-    rows = [(name, *(f"{row[key]:.2f}" if row[key] else "less work" for key in columns)) for name, row in ranked]
+def _scores_of_suite_3() -> list[str]:
+    main = load_suite(3)
+    held_out = load_suite(3, "held-out")
+    headings = {"score": "score", "held-out": "held-out"} | {name: name for name in main.scored} | main.tails
+    later = _with_ceiling(held_out)
+    rows = {name: row | {"held-out": later[name]["score"]} for name, row in _with_ceiling(main).items()}
+    scores = [[rows[name][column] for name in main.shipped] for column in ("score", "held-out")]
     return [
         "## Benchmark scores",
-        f"Speed-up over the default profile on [{suite.title}](../guides/benchmark.md); higher "
-        "is better. Each is a mean over six draws, so small differences are noise. `python -m ksched.benchmark` "
-        "regenerates them, and `ksched benchmark --stage quick NAME` scores any other policy.",
-        markdown_table(["policy", *columns], rows),
+        "Speed-up over the default profile on the main stage of [suite 3](../guides/benchmark.md#suite-3), which "
+        "explains the abbreviations; higher is better. A scenario has six workloads, so small differences can be "
+        "noise. The last two columns are the speed-ups of the tails over all scenarios.",
+        _ranking(rows, headings),
+        f"The scores of these {len(main.shipped)} policies on the main and the held-out stage have a rank correlation "
+        f"(Spearman) of {spearmanr(*scores)[0]:.2f}.",
     ]
+
+
+def _scores_of_suite_2() -> list[str]:
+    suite = load_suite(2).first_stage
+    return [
+        "The quick stage of [suite 2](../guides/benchmark.md#suites-1-and-2) has small, generated workloads:",
+        _ranking(suite.scores(), {name: name for name in ["score", *suite.scored]}),
+    ]
+
+
+def _with_ceiling(suite: Suite) -> dict[str, dict[str, float | None]]:
+    return suite.scores() | {"*ceiling*": json.loads(suite.scores_file.read_bytes())["ceilings"]}
+
+
+def _ranking(rows: Mapping[str, Mapping[str, float | None]], headings: Mapping[str, str]) -> str:
+    lines = []
+    for name in sorted(rows, key=lambda name: -(rows[name]["score"] or 0)):
+        cells = {key: f"{value:.2f}" if value else "less work" for key, value in rows[name].items()}
+        lines.append((name, *(cells.get(key, "") for key in headings)))
+    return markdown_table(["policy", *headings.values()], lines)
 
 
 def folder_of(cls: type[Any]) -> str:

@@ -1,107 +1,90 @@
-"""Evolve a scoring function on training draws, then compare it with shipped policies on other workloads.
+"""Search over order, preemption and placement on benchmark suite 3, and test the winner once on its held-out stage.
 
-python experiments/search/search.py [--generations 8] [-o DIR]
+python experiments/search/search.py [--candidates 12] [-j PROCESSES] [-o DIR]
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
-import ksched
+from ksched.benchmark import Scorecard, run_benchmark
+from ksched.report import paired_difference
 
-SHAPES = [(1, 8, 3), (4, 16, 3), (2, 24, 2), (8, 8, 2), (12, 24, 1), (4, 56, 2), (8, 112, 1)]
-"""Cores, GiB and frequency."""
-WORKLOAD = {
-    "generate": {
-        "pods": 200,
-        "load": {"memory": 1.1},
-        "pools": [
-            {"name": "small", "count": 6, "cpu": 16, "memory_gib": 64},
-            {"name": "large", "count": 3, "cpu": 32, "memory_gib": 128},
-        ],
-        "classes": [
-            {
-                "name": "batch",
-                "weight": 1,
-                "median_s": 600,
-                "sigma": 0.9,
-                "longest_s": 3600,
-                "shapes": [{"cpu": cpu, "memory_gib": memory, "weight": weight} for cpu, memory, weight in SHAPES],
-            }
-        ],
-    }
+PLUGIN = f"{Path(__file__).with_name('policy.py')}:Searched"
+RIVAL = ["ShortestRemainingTime", "BestFit"]
+"""The shipped policy with the best score on the main stage."""
+SPACE: dict[str, list[Any]] = {
+    "size_exponent": [0.3, 0.6, 0.9],
+    "wide_discount": [0.7, 0.9, 0.95],
+    "overrun": [0.1, 0.3, 0.7],
+    "margin": [1.0, 1.4, 2.0],
+    "movable_s": [2000, 5000, 20_000],
+    "placement": ["BestFit", "BestFit", "FirstFit", "AlignedEndTimes"],
 }
-KTH = {"name": "swf:KTH-SP2-1996-2.1-cln@20", "edit": {"to": "56d"}, "replicates": {"windows": 8}}
-TRAINING_DRAWS, HELD_OUT_DRAWS, POPULATION, PARENTS = 6, 16, 12, 3
-SHIPPED = ("BestFit", "FirstFit", "Tetris", "AlphaEvolve")
-METRIC = "job_wait_mean"
-TERMS = ("cpu", "memory", "abs(cpu - memory)", "cpu * memory", "size", "cpu * size", "memory * size")
-SOURCE = """import numpy as np
-
-from ksched.framework import BestOnlyNormalizer
+FINALISTS = 3
+MEAN = "job_completion_mean"
+P99 = "job_completion_p99"
 
 
-class Searched:
-    name = "Searched"
-    node_local = True
-    normalizer = BestOnlyNormalizer()
-
-    def score(self, cycle, pod, nodes):
-        cpu, memory = (
-            (nodes.free(name) - pod.request(name)) / np.maximum(nodes.allocatable(name), 1)
-            for name in ("cpu", "memory")
-        )
-        size = nodes.allocatable("cpu") / 32_000
-        return {formula}
-"""
+def draw_candidates(count: int) -> list[dict[str, Any]]:
+    """Draw a Latin hypercube: the entries of each list in ``SPACE`` occur equally often."""
+    random = np.random.default_rng(1)
+    columns = [random.permutation(np.resize(values, count)).tolist() for values in SPACE.values()]
+    return [dict(zip(SPACE, row, strict=True)) for row in zip(*columns, strict=True)]
 
 
-def source(weights: np.ndarray) -> str:
-    """Return a plugin that weights the shares of a node left after the placement, and the node's size."""
-    return SOURCE.format(formula=" ".join(f"{w:+.2f} * {term}" for w, term in zip(weights, TERMS, strict=True)))
+def policy_of(candidate: dict[str, Any]) -> dict[str, Any]:
+    """Convert a candidate to the short form of a policy."""
+    arguments = dict(candidate)
+    placement = arguments.pop("placement")
+    return {"plugins": [PLUGIN], "score": {placement: 1}, "args": {"Searched": arguments}}
 
 
-def evolve(objective: ksched.Objective, generations: int) -> tuple[float, str]:
-    """Return the best value and source that mutating the best candidates so far has found."""
-    random, ranked = np.random.default_rng(1), []
-    population = random.normal(size=(POPULATION, len(TERMS)))
-    for generation in range(generations):
-        outcomes = objective.map(map(source, population))
-        ranked += [(outcome.value, weights) for outcome, weights in zip(outcomes, population, strict=True)]
-        ranked = sorted(ranked, key=lambda pair: pair[0])[:PARENTS]
-        print(f"generation {generation + 1}: {ranked[0][0]:.1f} s", flush=True)
-        parents = np.array([weights for _, weights in ranked])
-        population = parents.repeat(POPULATION // PARENTS, axis=0) + random.normal(0, 0.5, population.shape)
-    return ranked[0][0], source(ranked[0][1])
+def logs(card: Scorecard, metric: str) -> np.ndarray:
+    """Return the logarithm of a metric on each workload of a stage."""
+    scenarios = [measured if metric == MEAN else measured.tails[metric] for measured in card.measurements.values()]
+    return np.concatenate([measured.logs(card.policy) for measured in scenarios])
+
+
+def change(card: Scorecard, rival: Scorecard, metric: str) -> float:
+    """Return the relative change of a metric from the rival's, as a geometric mean over the workloads."""
+    return float(np.expm1(np.mean(logs(card, metric) - logs(rival, metric))))
+
+
+def ranked(candidates: list[dict[str, Any]], stage: str, **options: Any) -> list[dict[str, Any]]:
+    """Sort candidates by mean JCT on a stage. Those that do less work or have a worse p99 than the rival come last."""
+    rival = run_benchmark(RIVAL, stage=stage, **options)
+    keys = []
+    for candidate in candidates:
+        card = run_benchmark(policy_of(candidate), stage=stage, **options)
+        mean = change(card, rival, MEAN)
+        p99 = change(card, rival, P99)
+        print(f"{stage}: mean {mean:+.1%}, p99 {p99:+.1%}: {candidate}", flush=True)
+        keys.append((np.isnan(card.score), p99 > 0, mean))
+    return [candidates[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--generations", type=int, default=8)
+    parser.add_argument("--candidates", type=int, default=12)
+    parser.add_argument("-j", "--jobs", type=int, metavar="PROCESSES")
     parser.add_argument("-o", "--output", type=Path, default=Path("results/search"), metavar="DIR")
-    options = parser.parse_args()
-    draws = {"draws": TRAINING_DRAWS + HELD_OUT_DRAWS}
-    with ksched.Objective(WORKLOAD, replicates=draws, holdout=HELD_OUT_DRAWS, metric=METRIC) as objective:
-        value, winner = evolve(objective, options.generations)
-        shipped = dict(zip(SHIPPED, (outcome.value for outcome in objective.map(SHIPPED)), strict=True))
-        held_out = objective.held_out.seeds
-    options.output.mkdir(parents=True, exist_ok=True)
-    (options.output / "searched.py").write_text(winner, encoding="utf-8")
-    print(winner, f"training: searched {value:.1f} s", *(f"{name} {wait:.1f} s" for name, wait in shipped.items()))
+    given = parser.parse_args()
+    options = {"suite": 3, "output": given.output, "jobs": given.jobs, "progress": False}
+    finalists = ranked(draw_candidates(given.candidates), "quick", **options)[:FINALISTS]
+    winner = ranked(finalists, "main", **options)[0]
 
-    # The first policy is the baseline: the shipped one that was best in training.
-    policies = {name: name for name in [*sorted(shipped, key=shipped.get), "default"]}
-    policies["searched"] = f"{options.output}/searched.py:Searched"
-    keys = {"primary": [METRIC], "replay": {"decisions": "none"}, "progress": False}
-    print(ksched.evaluate(policies, WORKLOAD, replicates=draws, seed=held_out, output=options.output / "draws", **keys))
-    if "KSCHED_DATA" in os.environ:
-        print(ksched.evaluate(policies, KTH, output=options.output / "kth", **keys))
-    else:
-        print("Skipped the KTH log: set KSCHED_DATA to the folder of the public traces.")
+    rival = run_benchmark(RIVAL, stage="held-out", **options)
+    card = run_benchmark(policy_of(winner), name="Searched", stage="held-out", **options)
+    print(f"\nwinner: {winner}\n\n{card}\n\nChange from {'+'.join(RIVAL)}, with 95% confidence intervals:")
+    for metric in (MEAN, P99, "job_wait_max"):
+        difference = paired_difference(logs(card, metric), logs(rival, metric), interval="t")
+        low, high = np.expm1([difference.low, difference.high])
+        print(f"  {metric}: {change(card, rival, metric):+.1%} [{low:+.1%}, {high:+.1%}]")
 
 
 if __name__ == "__main__":
