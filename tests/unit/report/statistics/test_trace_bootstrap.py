@@ -58,7 +58,7 @@ def heavy_tailed_jobs(count, random):
     return pd.DataFrame({"submit": submit, "run": run, "cpu": random.choice([1, 2, 4], count)})
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_coin_flips_rarely_get_a_verdict():
     rows = []
     for seed in range(14):
