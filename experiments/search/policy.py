@@ -9,9 +9,9 @@ class Searched:
 
     class Args(BaseModel):
         size_exponent: float = 0.6  # 0 ranks by remaining time, 1 by remaining work
-        wide_discount: float = 0.9  # keeps jobs that need most of the cluster from starving
-        overrun: float = 0.3  # a job has at least this share of its past run time left
-        margin: float = 1.3  # a waiting job must be this many times better to preempt
+        wide_discount: float = 0.7  # keeps jobs that need most of the cluster from starving
+        overrun: float = 0.7  # a job has at least this share of its past run time left
+        margin: float = 1.0  # a waiting job must be this many times better to preempt
         movable_s: float = 5000  # jobs with more time left make way for wider ones
 
     def __init__(self, args):
