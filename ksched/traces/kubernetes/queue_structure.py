@@ -16,7 +16,7 @@ _SPEC = {
     **dict.fromkeys(("fairSharing", "flavorFungibility", "nodeLabels", "preemption"), dict),
 }
 """The fields of all kinds, as no two give one name different types. The plugin Kueue checks the values."""
-_TYPE_NAMES = {dict: "a map", list: "a list", str: "a string"}
+_TYPE_NAMES: dict[type, str] = {dict: "a map", list: "a list", str: "a string"}
 
 
 def check_structure(manifest: Mapping[str, Any], title: str) -> None:
