@@ -118,6 +118,8 @@ def plan_scenario(
         "axes": {"policy": {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}},
         "primary": [scenario.metric],
     }
+    if CANDIDATE in policies:
+        keys["focus"] = [CANDIDATE]
     keys = merge(keys, merge(suite.common, scenario.experiment))
     if scenario.periods is not None:
         common = keys.pop("trace")

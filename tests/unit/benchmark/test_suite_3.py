@@ -119,7 +119,9 @@ def test_the_scorecard_equals_the_tables_of_jobs_and_the_stored_scores(name, tmp
     monkeypatch.setattr(Suite, "baselines", lambda suite, scenario: {"default": {}})
     options = {"suite": 3, "stage": "quick", "scenarios": [name], "jobs": 1, "progress": False}
     row = run_benchmark("ShortestRemainingTime+BestFit", output=tmp_path, **options).frame.iloc[0]
-    runs = ksched.open_results(tmp_path / name).finished
+    results = ksched.open_results(tmp_path / name)
+    assert results.plan["focus"] == ["candidate"]
+    runs = results.finished
 
     def typical(policy, measure):
         return stats.gmean([measure(run.table("jobs")) for run in runs if run.axes["policy"] == policy])
