@@ -6,7 +6,7 @@ Here node-local ones need not, since they see the spec and the labels alone, nor
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from ksched.framework.cycle import Cycle
@@ -73,7 +73,9 @@ class RetrySigner:
 
     def __init__(self, framework: Framework) -> None:
         self._framework = framework
-        self._signing: Memo[Hashable, tuple[Any, ...] | None] = Memo()
+        self._signing = tuple(filter(signs_retries, framework.plugins.values()))
+        self._blocking = tuple(_blocking_plugins(framework))
+        self._can_sign: Memo[Hashable, bool] = Memo()
         undeclared = [
             (order, plugin.name) for order, plugin in framework.deciding.filters if is_undeclared_filter(plugin)
         ]
@@ -88,12 +90,11 @@ class RetrySigner:
         key = evaluation.cache_key() if self._signs_groups or not as_group else None
         if key is None or (not as_group and self._reaches_undeclared(cycle)):
             return None
-        if key not in self._signing:
-            self._signing[key] = self._signing_plugins(pod)
-        plugins = self._signing[key]
-        if plugins is None:
+        if key not in self._can_sign:
+            self._can_sign[key] = not self._framework.profile.extenders and self._avoids_blocking_plugins(pod)
+        if not self._can_sign[key]:
             return None
-        fragments = [call_plugin(plugin, "retry_signature", cycle, pod) for plugin in plugins]
+        fragments = [call_plugin(plugin, "retry_signature", cycle, pod) for plugin in self._signing]
         return None if None in fragments else (key, *fragments)
 
     def _reaches_undeclared(self, cycle: Cycle) -> bool:
@@ -102,16 +103,18 @@ class RetrySigner:
             return False
         return bool(self._framework.verdicts.orders()[filtered.first].max() >= self._first_undeclared)
 
-    def _signing_plugins(self, pod: PodView) -> tuple[Any, ...] | None:
-        framework = self._framework
-        if framework.profile.extenders:
-            return None
-        pre_filters = {enabled.plugin.name for enabled in framework.profile.points["preFilter"]}
-        for point in RETRY_POINTS:
-            for enabled in framework.profile.points[point]:
-                plugin = framework.plugins[enabled.plugin.name]
-                first = "preFilter" if point == "filter" and plugin.name in pre_filters else point
-                skips = first in ("preEnqueue", "preFilter") and always_skips(plugin, first, pod)
-                if not skips and blocks_bulk_retries(plugin, point):
-                    return None
-        return tuple(filter(signs_retries, framework.plugins.values()))
+    def _avoids_blocking_plugins(self, pod: PodView) -> bool:
+        return all(
+            point in ("preEnqueue", "preFilter") and always_skips(plugin, point, pod)
+            for plugin, point in self._blocking
+        )
+
+
+def _blocking_plugins(framework: Framework) -> Iterator[tuple[Any, str]]:
+    """Yield the plugins that block bulk retries, each with the point at which it could skip a pod."""
+    pre_filters = {enabled.plugin.name for enabled in framework.profile.points["preFilter"]}
+    for point in RETRY_POINTS:
+        for enabled in framework.profile.points[point]:
+            plugin = framework.plugins[enabled.plugin.name]
+            if blocks_bulk_retries(plugin, point):
+                yield plugin, "preFilter" if point == "filter" and plugin.name in pre_filters else point

@@ -24,8 +24,10 @@ _MOST_COMPARISONS = 1 << 18
 """Kinds times nodes in one step, which bounds its memory."""
 _SPARE_COLUMNS = 512
 """Kinds whose pods have left stay until there are this many, since pods of the same kind often follow."""
-_EXCLUDED, _LARGE_ENOUGH, _TOO_SMALL = range(3)
+_TOO_SMALL, _EXCLUDED, _LARGE_ENOUGH = range(-1, 2)
 """What a node is to a kind, whatever its usage. An earlier filter rejects an excluded node."""
+_NO_REQUEST = -(1 << 63)
+"""Less than any free amount, since an overcommitted node still has room for a request of zero."""
 _UNTRACKED = 0
 """The column of all other kinds, which always may fit."""
 
@@ -63,7 +65,7 @@ class Shortages:
         self._resources: Int64Array = np.zeros(0, dtype=np.int64)
         """The rows of the table's resources that any kind requests."""
         self._free: Int64Array = np.zeros((self._table.n, 0), dtype=np.int64)
-        """[node, resource], as of ``_position``."""
+        """[node, resource], as of ``_position``. Only fingerprints need it."""
         self._weights: Int64Array = np.zeros((0, 3), dtype=np.int64)
         """[resource, role]: what the lack of a resource adds to a fingerprint."""
         self._requests: Int64Array = np.zeros((0, 16), dtype=np.int64)
@@ -104,9 +106,9 @@ class Shortages:
             self._fitting[: self._size] += self._update(nodes[start : start + step]).sum(axis=0)
 
     def _free_on(self, nodes: Any) -> Int64Array:
-        """Return the free amounts, [node, resource]. An overcommitted node still has room for a request of zero."""
+        """Return the free amounts, [node, resource]."""
         free: Int64Array = self._table.allocatable.T[nodes] - self._table.requested.T[nodes]
-        return np.maximum(free.take(self._resources, -1), 0)
+        return free.take(self._resources, -1)
 
     def _update(self, nodes: Any) -> Any:
         """Follow the usage of one node or an array of nodes, and return the change of their ``_fits``."""
@@ -118,7 +120,7 @@ class Shortages:
         if self._has_fingerprints:
             lacked = requests > self._free[nodes][..., np.newaxis]
             self._fingerprints[columns] += self._weigh(lacks.view(np.int8) - lacked.view(np.int8), roles)
-        self._free[nodes] = free
+            self._free[nodes] = free
         fits = _have_enough(lacks, roles)
         change = fits - self._fits[nodes, columns]
         self._fits[nodes, columns] = fits
@@ -177,12 +179,13 @@ class Shortages:
             self._fitting = grown(self._fitting, 2 * column)
             self._fingerprints = grown(self._fingerprints, 2 * column)
             self._priorities = grown(self._priorities, 2 * column)
+        self._requests[:, column] = _NO_REQUEST
         for resource, amount in amounts.items():
             position = self._position_of(resource)
-            self._requests[position, column] = amount
+            self._requests[position, column] = amount or _NO_REQUEST
         self._roles[:, column] = roles
         own = slice(column, column + 1)
-        lacks = self._requests[:, own] > self._free[..., np.newaxis]
+        lacks = self._requests[:, own] > self._free_on(slice(self._table.n))[..., np.newaxis]
         self._fits[:, own] = _have_enough(lacks, self._roles[:, own])
         self._fitting[column] = np.count_nonzero(self._fits[:, column])
         if self._has_fingerprints:
@@ -193,7 +196,7 @@ class Shortages:
         row = self._table.resource_row(resource)
         if row not in self._resources.tolist():
             self._resources = np.append(self._resources, row)
-            self._requests = np.pad(self._requests, ((0, 1), (0, 0)))
+            self._requests = np.pad(self._requests, ((0, 1), (0, 0)), constant_values=_NO_REQUEST)
             weights = [0, self._hashes[resource, _LARGE_ENOUGH], self._hashes[resource, _TOO_SMALL]]
             self._weights = np.vstack([self._weights, np.array(weights, dtype=np.int64)])
             self._free = self._free_on(slice(self._table.n))
@@ -235,7 +238,8 @@ class Shortages:
 
 def _have_enough(lacks: Any, roles: Any) -> Any:
     """Return 1 for each node and column if the node lacks nothing and is not excluded, else 0."""
-    return ((roles == _LARGE_ENOUGH) > np.logical_or.reduce(lacks, axis=-2)).view(np.int8)
+    lacks_any = np.logical_or.reduce(lacks, -2).view(np.int8)
+    return (roles > lacks_any).view(np.int8)  # only _LARGE_ENOUGH is positive
 
 
 def _is_reached_alike(entry: SignatureEntry, order: int) -> bool:

@@ -66,6 +66,11 @@ class QueueOptions:
             return (ends // BACKOFF_FLUSH_PERIOD + 1) * BACKOFF_FLUSH_PERIOD
         return ends
 
+    def failures_for_longest_backoff(self) -> int:
+        """Return the number of failures from which on the back-off no longer grows."""
+        ends = [self.backoff_ends(0, failures) for failures in range(MAX_DOUBLINGS + 2)]
+        return ends.index(ends[-1])
+
     def periodic_retry(self, queued_at: int) -> int:
         """Return the first flush time after the timeout of an unschedulable pod."""
         return next_flush(queued_at + self.unschedulable * SECOND + 1, UNSCHEDULABLE_FLUSH_PERIOD)

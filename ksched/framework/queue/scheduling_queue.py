@@ -18,7 +18,6 @@ import numpy as np
 from ksched.framework.events import ClusterEvent, EventToRegister
 from ksched.framework.queue.entries import NO_SLOT, Cohort, Entry, Members, Place, QueuedPod
 from ksched.framework.queue.requeueing import (
-    MAX_DOUBLINGS,
     Change,
     Interest,
     Interests,
@@ -55,6 +54,7 @@ class SchedulingQueue:
         self._order_changes = order_changes
         self._pre_enqueue = pre_enqueue
         self._options = options or QueueOptions()
+        self._failures_for_longest_backoff = self._options.failures_for_longest_backoff()
         self._interests = Interests(events or {}, hints=self._options.queueing_hints)
         self.members = Members()
         self._pods: dict[str, QueuedPod] = {}
@@ -416,29 +416,29 @@ class SchedulingQueue:
         if isinstance(entry, QueuedPod):
             yield entry, self._backoff_ends(entry)
             return
-        options, since = self._options, entry.queued_at
-        latest = options.backoff_ends(since, MAX_DOUBLINGS + 1)
+        options = self._options
+        since = entry.queued_at
+        latest = options.backoff_ends(since, self._failures_for_longest_backoff)
         if latest <= now:
             yield entry, latest
             return
         failures = getattr(self.members, options.failure_counter(rejected=bool(entry.plugins)))[entry.slots]
-        fewest = failures.item(failures.argmin())
-        times = [max(options.backoff_ends(since, fewest), now)]
-        """The ends after ``fewest`` failures, and after each further one."""
-        while times[-1] < latest:
-            times.append(max(options.backoff_ends(since, fewest + len(times)), now))
-        if len(times) == 1:
+        has_longest = failures >= self._failures_for_longest_backoff
+        shorter = (~has_longest).nonzero()[0].tolist()  # usually none or a few
+        if not shorter:
             yield entry, latest
             return
-        # Most members have failed often enough for the longest back-off.
-        is_short = failures < fewest + len(times) - 1
         slots: dict[int, list[int]] = {}
-        for slot, count in zip(entry.slots[is_short].tolist(), failures[is_short].tolist(), strict=True):
-            slots.setdefault(times[count - fewest], []).append(slot)
+        ends: dict[int, int] = {}
+        for position in shorter:
+            count = failures.item(position)
+            if count not in ends:
+                ends[count] = max(options.backoff_ends(since, count), now)
+            slots.setdefault(ends[count], []).append(entry.slots.item(position))
         for time in sorted(slots):
             yield Cohort(np.array(slots[time]), since, entry.sort_key, entry.plugins), time
-        if (rest := entry.select(~is_short)).size:
-            yield rest, latest
+        if len(shorter) < len(failures):
+            yield entry.select(has_longest), latest
 
     # -- between the sub-queues -----------------------------------------------------------------------------
 
