@@ -8,7 +8,6 @@ also memoised by those states: a node that reaches a state seen before, on any n
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -72,19 +71,24 @@ class Watermark:
 
 
 class StateMemo:
-    """Plugin results by (column token, node state). The columns of a cache share one, which bounds its memory."""
+    """Plugin results by column token and node state. The columns of a cache share one, which bounds its memory."""
 
-    __slots__ = ("misses", "results")
+    __slots__ = ("_size", "misses", "results")
 
     def __init__(self) -> None:
-        self.results: dict[tuple[object, Hashable], float] = {}
+        self.results: dict[object, dict[Hashable, float]] = {}
         self.misses = 0
+        self._size = 0
 
     def store(self, token: object, states: Iterable[Hashable], results: AnyArray) -> None:
         """Store the results of one plugin call."""
-        if len(self.results) > _MEMO_SIZE:
+        if self._size > _MEMO_SIZE:
             self.results.clear()
-        self.results.update(zip(zip(repeat(token), states), results.tolist(), strict=True))
+            self._size = 0
+        known = self.results.setdefault(token, {})
+        before = len(known)
+        known.update(zip(states, results.tolist(), strict=True))
+        self._size += len(known) - before
         self.misses += 1
 
 
@@ -137,11 +141,12 @@ class CachedColumn(Watermark):
 
     def results_of_few(self, rows: list[int]) -> list[float]:
         """Return :meth:`results` as a list. The plugin is called unless all of them are memoised."""
-        if (state_of := self._state_of) is not None:
-            known, token = self._memo.results, self._token
-            found: list[Any] = [known.get((token, state_of(row))) for row in rows]
-            if None not in found:
-                return found
+        if self._state_of is not None:
+            try:
+                known = self._memo.results[self._token]
+                return [known[self._state_of(row)] for row in rows]
+            except KeyError:
+                pass
         results: list[float] = self._evaluate(rows)[1].tolist() if rows else []
         return results
 
@@ -160,9 +165,10 @@ class CachedColumn(Watermark):
         state_of = self._state_of
         if state_of is None or not isinstance(rows, list):
             return rows
-        results, token, missing = self._memo.results, self._token, []
+        known = self._memo.results.get(self._token, {})
+        missing = []
         for row in rows:
-            result = results.get((token, state_of(row)))
+            result = known.get(state_of(row))
             if result is None:
                 missing.append(row)
             else:
