@@ -9,26 +9,27 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, Token
+from threading import Lock
 from typing import Any
 
 from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.framework.decide.cached import is_cached
-from ksched.framework.protocols import SHIPPED_PACKAGES, is_shipped
+from ksched.framework.protocols import SHIPPED_PACKAGES
 from ksched.objects import ObjectMeta
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.machinery.base import KubeModel, values_of
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.cluster import changed_options
-from ksched.runs.direct.omitted import guarded, report_read
+from ksched.runs.direct.omitted import field_title, guarded, report_read
 from ksched.runs.feature import Setup
 
-_AFFECTED_FIELDS = (
-    (PodStatus, "conditions", "a pod's status.conditions"),
-    (ObjectMeta, "resource_version", "metadata.resourceVersion"),
-)
+_AFFECTED_FIELDS = ((PodStatus, "conditions"), (ObjectMeta, "resource_version"))
 """The fields in which a refresh shows without a read of its message."""
 _is_omitting = ContextVar("is_omitting", default=False)
+_active_runs: list[Token[bool]] = []
+"""One token for each run that omits refreshes, in any thread."""
+_lock = Lock()
 
 
 def message_observers(setup: Setup) -> Iterator[str]:
@@ -62,15 +63,27 @@ def omitting_refreshes(cluster: AssembledCluster) -> Iterator[None]:
     scheduler.messages.are_refreshed = False
     if cluster.api.load is not None:
         scheduler.messages.on_omitted = cluster.api.count_scheduler_writes
-    plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
-    if not all(map(is_shipped, plugins)):
-        for model, name, title in _AFFECTED_FIELDS:
-            setattr(model, name, _WatchedField(name, title))
-    token = _is_omitting.set(True)
+    with _watching_fields():
+        yield
+
+
+@contextmanager
+def _watching_fields() -> Iterator[None]:
+    """Watch the affected fields in this context. That slows all their reads, so it ends with the last such run."""
+    with _lock:
+        token = _is_omitting.set(True)
+        _active_runs.append(token)
+        for model, name in _AFFECTED_FIELDS:
+            setattr(model, name, _WatchedField(name, field_title(model, name)))
     try:
         yield
     finally:
-        _is_omitting.reset(token)
+        with _lock:
+            _is_omitting.reset(token)
+            _active_runs.remove(token)
+            if not _active_runs:
+                for model, name in _AFFECTED_FIELDS:
+                    delattr(model, name)
 
 
 class _WatchedField:

@@ -44,6 +44,12 @@ def hand_over(reason: str, kind: type[NeedsFullModel] = NeedsFullModel) -> NoRet
     raise kind(reason)
 
 
+def field_title(model: type[KubeModel], name: str) -> str:
+    """Name an omitted field for a message."""
+    prefix, _ = _OMITTED[model]
+    return prefix + camel(name)
+
+
 def report_read(field: str) -> NoReturn:
     """Hand over because a plugin has read an omitted field."""
     hand_over(f"a plugin reads {field}", OmittedFieldRead)
@@ -87,7 +93,7 @@ def _guarded_class(cls: Any) -> Any:
 
     derived = type(cls.__name__, (cls,), {"__module__": cls.__module__, "__slots__": (), "replaced": replaced})
     for name in omitted:
-        setattr(derived, name, reporting(prefix + camel(name)))
+        setattr(derived, name, reporting(field_title(cls, name)))
     if cls is Condition:  # the api-server compares them in each status update
         derived.__eq__ = lambda self, other: isinstance(other, cls) and values_of(self) == values_of(other)  # type: ignore[method-assign,assignment,misc]
     # Serialization, comparison, copying and vars() all go through __dict__, which cannot be set on a finished class.

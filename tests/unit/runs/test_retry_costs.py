@@ -12,6 +12,7 @@ from ksched.cluster.controllers.jobs.job import JobController
 from ksched.cluster.scheduler import shortages
 from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.framework import Status
+from ksched.objects import ObjectMeta
 from ksched.runs import drivers, slowness
 
 JOBS = 40
@@ -134,6 +135,25 @@ def test_a_plugin_that_could_tell_sees_all_writes(policy):
     result = replay(policy, **CRASH)
     assert result.table("plugin_values")["message"].nunique() > 3
     assert_same(result, replay(policy, **CRASH, **PLAIN), "plugin_values")
+
+
+class EvictsByVersion:
+    name = "EvictsByVersion"
+    rounds = 0
+
+    def balance(self, nodes, cycle):
+        self.rounds += 1
+        pods = nodes.pods(nodes.free("cpu") >= 0)
+        return [pod for pod in pods if self.rounds < 4 and int(pod.pod.metadata.resource_version) % 2]
+
+
+@pytest.mark.slow
+def test_a_descheduling_strategy_that_could_tell_sees_all_writes():
+    autoscaling = {"descheduler": {"interval": "1m", "strategies": {f"{__file__}:EvictsByVersion": {}}}}
+    result = replay(autoscaling=autoscaling)
+    assert len(result.table("pods")) > JOBS
+    assert_same(result, replay(autoscaling=autoscaling, **PLAIN))
+    assert "resource_version" not in vars(ObjectMeta)
 
 
 @pytest.mark.slow
