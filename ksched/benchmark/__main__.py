@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import argparse
 import math
+from statistics import geometric_mean
 
-from ksched.benchmark.measurements import geometric_mean, overall_score
+from ksched.benchmark.measurements import overall_score
 from ksched.benchmark.run import run_scenarios
 from ksched.benchmark.suite import DEFAULT, DEFAULT_SUITE, Suite, load_suite
 from ksched.experiments.inline import scratch_folder

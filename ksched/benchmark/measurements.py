@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field, replace
+from statistics import geometric_mean
 
 import numpy as np
 import numpy.typing as npt
@@ -130,11 +131,6 @@ def pool(policy: str, scenarios: Iterable[tuple[Measurements, str]]) -> Measurem
         values[policy] += measured.values[policy]
         values[RIVAL] += measured.values[rival]
     return Measurements(values, {})
-
-
-def geometric_mean(ratios: Iterable[float]) -> float:
-    """Return the geometric mean; NaN if any ratio is."""
-    return math.exp(np.log(list(ratios)).mean())
 
 
 def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:

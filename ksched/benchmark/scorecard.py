@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
+from statistics import geometric_mean
 from typing import Any
 
 import pandas as pd
@@ -18,7 +19,6 @@ from ksched.benchmark.measurements import (
     RIVAL,
     WIN,
     Measurements,
-    geometric_mean,
     overall_score,
     pool,
 )
