@@ -74,7 +74,8 @@ def _has_waits(run: RunTables) -> bool:
 
 def _advice(profile: WorkloadProfile, study: TraceStudy) -> str:
     offered = max(profile.load.values(), default=0.0)
-    if not (offered and profile.span_s):
+    # Without waits, a load above 1 only means that a few jobs arrive in much less time than they run.
+    if not (0 < offered <= 1 and profile.span_s):
         return "use fewer nodes (`ksched traces edit --nodes`), or a workload such as philly-busy"
     load = max(study.loads, default=1) * max(_BUSY / offered, 1.5)
     rounded = float(f"{load:.2g}")

@@ -99,11 +99,11 @@ class PodMetadata:
         number = self._set_of.item(workload)
         made = self._sets.get(number)
         if made is None:
-            said = [(key, texts.of(workload)) for key, texts in self._columns]
-            labels = {key: label_text(text) for key, text in said if text}
+            cells = [(key, texts.of(workload)) for key, texts in self._columns]
+            labels = {key: label_text(text) for key, text in cells if text}
             if self._meta is not None:
                 labels = json.loads(self._meta.of(workload) or "{}").get(POD_LABELS, {}) | labels
-            made = self._sets[number] = (labels, {key: text for key, text in said if text and labels[key] != text})
+            made = self._sets[number] = (labels, {key: text for key, text in cells if text and labels[key] != text})
         return made
 
 

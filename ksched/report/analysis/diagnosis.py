@@ -126,7 +126,8 @@ class Refusals:
         (plugin, reason), most = self.counts.most_common(1)[0]
         total = self.counts.total()
         if most == total:
-            return f"all {self.nodes:,} nodes rejected by {plugin}: {reason}"
+            nodes = "the only node" if self.nodes == 1 else f"all {self.nodes:,} nodes"
+            return f"{nodes} rejected by {plugin}: {reason}"
         others = [f"{name}: {cause}" for (name, cause), _ in self.counts.most_common(3)[1:]]
         share = f"{100 * most / total:.0f}%"
         return f"every node rejected, {share} of them by {plugin}: {reason}; others by {', '.join(others)}"

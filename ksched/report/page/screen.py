@@ -150,7 +150,7 @@ def _rows(comparison: Comparison, workload: str, column: Column, policies: int) 
         rows.append([Text(f"{len(omitted)} more", "dim")])
     if column.metric in MEANINGS and (bound := bounds_of(comparison, workload).get(column.metric)) is not None:
         closed = gap_closed(comparison, best[0], workload, column.metric, bound) if best else math.nan
-        share = f"{closed:.0%} of the gap closed" if closed > 0 else ""
+        share = f"best closes {closed:.0%} of gap" if closed > 0 else ""
         rows.append([Text(text, "dim") for text in ("lower bound", shown.value(bound), share)])
     return rows
 

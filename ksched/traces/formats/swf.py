@@ -135,8 +135,8 @@ def _processors(frame: pd.DataFrame, named: int, changes: Counter[str]) -> int:
     largest = int(frame["procs"].max())
     if named and (frame["procs"] > named).mean() <= FEW:
         return named
-    said = f"says {named:,}" if named else "names none"
-    changes[f"processors of the machine: {largest:,}, as many as the largest job has; the header {said}"] = 1
+    header_size = f"says {named:,}" if named else "names none"
+    changes[f"processors of the machine: {largest:,}, as many as the largest job has; the header {header_size}"] = 1
     return largest
 
 
