@@ -135,3 +135,11 @@ def test_if_nobody_waits_the_draws_are_skipped_and_the_advice_helps(cli):
     load = re.search(r"--load ([\d.]+)", progress)[1]
     _, progress = compare(cli, "idle", "--policy", "fcfs", "--load", load, "--draws", "0")
     assert "no job waits" not in progress
+
+
+@pytest.mark.slow
+def test_a_burst_that_fits_is_not_told_to_arrive_faster(cli):
+    jobs = pd.DataFrame({"submit": [0, 1], "run": 600, "cpu": 1, "mem_gb": 1})
+    write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path("burst"))
+    _, progress = compare(cli, "burst", "--policy", "fcfs")
+    assert "use fewer nodes" in progress and "--load" not in progress
