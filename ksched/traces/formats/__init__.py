@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib.metadata
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from ksched.common.nouns import did_you_mean
@@ -86,5 +87,6 @@ def found_files(data: Path, *patterns: str) -> Iterator[Path]:
                     yield path
 
 
+@cache
 def _points() -> dict[str, importlib.metadata.EntryPoint]:
     return {point.name: point for point in importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)}
