@@ -147,3 +147,14 @@ def test_the_leaders_stored_scores_reproduce(name, tmp_path):
     policies = {name: {"default": {}, leader: QUICK.shipped[leader]}}
     measured = run_scenarios(QUICK, policies, tmp_path, jobs=1, progress=False)[name]
     assert round(measured.speedup(leader), 3) == QUICK.scores()[leader][name]
+
+
+def test_equal_policies_rarely_get_a_verdict_although_scenarios_differ_in_noise():
+    random = np.random.default_rng(1)
+    noise = np.repeat([0.01, 0.03, 0.1, 0.2, 0.4], 6)
+    verdicts = []
+    for _ in range(600):
+        first, second = 1000 * np.exp(noise * random.exponential(size=(2, len(noise))))
+        verdict, _, _ = Measurements({"first": first, "second": second}, {}).judge("first", "second")
+        verdicts.append(verdict in ("win", "loss"))
+    assert 0.02 < np.mean(verdicts) < 0.07
