@@ -143,3 +143,15 @@ def test_a_burst_that_fits_is_not_told_to_arrive_faster(cli):
     write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path("burst"))
     _, progress = compare(cli, "burst", "--policy", "fcfs")
     assert "use fewer nodes" in progress and "--load" not in progress
+
+
+@pytest.mark.slow
+def test_without_declared_metrics_the_focus_is_judged_on_one_that_differs(cli):
+    Path("study.yaml").write_text("""
+name: study
+focus: [mine]
+axes: {policy: {default: {}, mine: {plugins: ["mine.py:Order"]}}}
+trace: {path: jobs, replay: {mode: timestamp, estimates: run-time}}
+""")
+    report, _ = compare(cli, "study.yaml")
+    assert re.search(r"mine against default: [^;]*wait", report)

@@ -7,7 +7,7 @@ import math
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison, change_between
 from ksched.report.analysis.estimates import typical_row
 from ksched.report.page.evidence import evidence, qualified, trade_off
-from ksched.report.page.headlines import Column, cell, column_name, column_scale, mean_text
+from ksched.report.page.headlines import Column, cell, column_name, column_scale, mean_text, separating_column
 from ksched.report.page.leaders import overtakers
 from ksched.report.page.numbers import change, listed
 from ksched.report.page.overview import MOST_NAMED, workload_title
@@ -25,11 +25,14 @@ def focused_policies(comparison: Comparison) -> list[str]:
 
 
 def focus_finding(comparison: Comparison) -> str:
-    """Describe the policies under study in the first primary metric; "" if there are none, or too many to name."""
+    """Describe the policies under study; "" if there are none, or too many to name."""
     policies = focused_policies(comparison)
-    if not comparison.primary or len(policies) > MOST_NAMED:
+    if not policies or len(policies) > MOST_NAMED:
         return ""
-    column = Column(*comparison.primary[0], "")
+    if comparison.declared and comparison.primary:
+        column = Column(*comparison.primary[0], "")
+    else:  # the default family begins with the number of scheduled pods, which usually ties
+        column = separating_column(comparison)
     if len(comparison.workloads) > 1:
         return " ".join(_over_workloads(comparison, policy, column) for policy in policies)
     return " ".join(_against_baseline(comparison, policy, column) for policy in policies)

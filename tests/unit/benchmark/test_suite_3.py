@@ -149,6 +149,7 @@ def test_the_leaders_stored_scores_reproduce(name, tmp_path):
     assert round(measured.speedup(leader), 3) == QUICK.scores()[leader][name]
 
 
+@pytest.mark.slow
 def test_equal_policies_rarely_get_a_verdict_although_scenarios_differ_in_noise():
     random = np.random.default_rng(1)
     noise = np.repeat([0.01, 0.03, 0.1, 0.2, 0.4], 6)
