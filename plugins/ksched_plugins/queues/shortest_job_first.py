@@ -9,9 +9,9 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
-from ksched.tables.unknown_names import note
 from ksched_plugins.queues.job_order import JobOrder, OrderArgs
 from ksched_plugins.queues.job_size import job_size, job_sizes
 
@@ -27,7 +27,7 @@ class ShortestJobFirstArgs(OrderArgs):
 class ShortestJobFirst(JobOrder):
     """The job with the shortest estimated run time is next, or with ``by: service`` the least run time times GPUs.
 
-    Jobs without an estimate come last.
+    Without an estimate, the requested run time counts. Jobs with neither come last.
 
     Source: Hu et al. (Helios), SC 2021, whose QSSF is ``by: service`` with estimates from history
     Claimed: the least mean waiting time of all orders that never stop a job, if the estimates are right
@@ -46,14 +46,14 @@ class ShortestJobFirst(JobOrder):
 
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Rank by the estimate less the time already run."""
-        estimate = pod.estimated_run_s
+        estimate = pod.requested_run_s
+        if estimate is None or ESTIMATED_RUN in pod.annotations:
+            estimate = pod.estimated_run_s
         if estimate is None:
             return inf
         left = max(estimate - ran_s, 0.0)
         return left * job_size(pod) if self._by_service else left
 
     def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
-        left: FloatArray = np.maximum(jobs.gather("estimate_s") - jobs.done_s, 0.0)  # not the requested time
-        if left.item(left.argmax()) == inf:
-            note("estimate", "estimated_run_s")
+        left = jobs.left_s.copy()
         return np.multiply(left, job_sizes(plan, jobs), out=left, where=left < inf) if self._by_service else left

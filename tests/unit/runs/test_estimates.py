@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 
+import ksched
 from ksched.errors import PluginError
 from ksched.framework.configure.private_copy import without_isolation
 from ksched.framework.cycle import NodeLocalPod
@@ -21,6 +22,7 @@ from ksched.traces.schema import WorkloadKind
 from ksched.units import SECOND
 from ksched_plugins.backfilling.backfill import Backfill
 from ksched_plugins.queues.fifo import Fifo
+from ksched_plugins.queues.shortest_job_first import ShortestJobFirst
 from ksched_plugins.queues.shortest_remaining_time import ShortestRemainingTime
 from tests.unit.experiments.small import columns, make_trace, run_one
 from tests.unit.messages import Mentions
@@ -186,3 +188,18 @@ def test_a_run_warns_where_a_policy_wants_estimates_and_the_replay_gives_none(tm
     (warning,) = run_one(tmp_path, {"mode": "timestamp"}, policy=policy).warnings
     assert warning == Mentions("run time", "replay", "estimates", "ShortestJobFirst")
     assert run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=policy).warnings == ()
+
+
+class RanksEachPod(ShortestJobFirst):
+    name = "RanksEachPod"
+
+    def rank(self, pod, ran_s):
+        return super().rank(pod, ran_s)
+
+
+@pytest.mark.parametrize("policy", ["ShortestJobFirst", "ShortestRemainingTime", RanksEachPod])
+def test_without_estimates_shortest_first_uses_the_requested_times(policy):
+    jobs = [{"submit": at, "run": run, "time_limit": run, "cpu": 4, "mem_gb": 1} for at, run in enumerate([10, 90, 20])]
+    nodes = [{"name": "n", "cpu": 4, "mem_gb": 8}]
+    result = ksched.evaluate({"p": policy}, jobs, nodes=nodes, jobs=1, progress=False)
+    assert result.summary(["job_wait_mean"]).iloc[0, 0] == pytest.approx((0 + 29 + 8) / 3)
