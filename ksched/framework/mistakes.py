@@ -20,6 +20,7 @@ import numpy as np
 from ksched.errors import NO_DEBUGGER, InputError, PluginError, PluginWarning, nearest
 from ksched.framework import protocols
 from ksched.framework.cycle import NodeLocalPod
+from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
 
@@ -118,6 +119,8 @@ def _meant_hook(cls: type, written: str) -> str | None:
 
 def meant_methods(cls: type) -> str | None:
     """Suggest the intended hook for a class that implements no extension point."""
+    if any(hasattr(cls, method) for method in STRATEGY_POINTS.values()):
+        return "this is a plugin of the descheduler: name it under autoscaling.descheduler.strategies in an experiment"
     for written in _written(cls):
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():

@@ -100,7 +100,7 @@ class Packing:
         # A real drain would hang here if any are left. The trial goes on, to see how much else is missing.
         for uid in left:
             self._evict(uid)
-        for placed in list(table.pods_on(node)):
+        for placed in table.pods_on(node):
             table.remove_pod(placed.pod.uid)
         table.remove_node(node)
         if left:

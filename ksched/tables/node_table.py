@@ -524,8 +524,8 @@ class NodeTable:
         return self._pods[node][uid].devices if node is not None and node in self.index else ()
 
     def pods_on(self, node_name: str) -> Iterable[PlacedPod]:
-        """Return a node's pods in insertion order."""
-        return self._pods.get(node_name, {}).values()
+        """Return a node's pods in insertion order. They are a copy, since a feasibility query removes and adds pods."""
+        return tuple(self._pods.get(node_name, {}).values())
 
     def pods(self) -> Iterator[tuple[str, PlacedPod]]:
         """Iterate over (node name, placed pod) in row order."""

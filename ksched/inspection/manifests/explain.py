@@ -58,7 +58,7 @@ def _obstacles(framework: Framework, pod: PodView, name: str) -> tuple[Obstacle,
 
 
 def _own_pods(framework: Framework, node: str, copy: str) -> Iterator[PodView]:
-    for placed in list(framework.table.pods_on(node)):
+    for placed in framework.table.pods_on(node):
         pod: Pod = placed.pod.pod
         if belongs_to_node(pod):
             yield PodView(pod.replaced(metadata=pod.metadata.replaced(name=f"{pod.name}-{copy}", uid=None)))

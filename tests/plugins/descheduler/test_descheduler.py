@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+import ksched
+from ksched.errors import InputError
 from ksched.objects import Node, Taint
 from ksched.testing import make_node, node_affinity, term
 from ksched_plugins.descheduler.topology_spread import _surplus
@@ -145,3 +147,24 @@ def test_which_pods_the_descheduler_spares(options, pod, goes):
     assert scaled.evicted == []
     scaled.run(340)
     assert (scaled.places["p"] is None or bool(scaled.evicted)) is goes
+
+
+class Relieve:
+    name = "Relieve"
+
+    def balance(self, nodes, cycle):
+        return [pod for pod in nodes.pods(nodes.free("cpu") < 1000) if cycle.fits(pod).any()]
+
+
+def test_a_strategy_may_query_the_filters_while_it_iterates_over_pods():
+    nodes = [make_node("n0", cpu=10), make_node("n1", cpu=3)]
+    scaled = Scaled({}, nodes=nodes, descheduler={"strategies": {f"{__file__}:Relieve": None}})
+    scaled.add("a", "b", cpu=4, node_name="n0")
+    scaled.add("c", cpu=2, node_name="n0")
+    assert evicted(scaled) == ["c"]
+
+
+def test_a_strategy_is_not_taken_for_a_misspelt_scheduler_plugin():
+    with pytest.raises(InputError) as error:
+        ksched.check_plugin(f"{__file__}:Relieve")
+    assert "autoscaling.descheduler.strategies" in error.value.hint
