@@ -15,6 +15,7 @@ from operator import getitem
 from pathlib import Path
 from typing import Any, cast
 
+from ksched._version import __version__
 from ksched.documents import Document
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand, merge
@@ -219,7 +220,11 @@ def change_notes(run: RecordedRun, spec: RunSpec) -> tuple[str, ...]:
     """Return a note for the reader if ``spec`` is not exactly what produced ``run``."""
     if spec.run_id == run.run_id:
         return ()
-    return ("Code or inputs changed after this run. It was re-simulated with its recorded settings.",)
+    cause = "Code or inputs changed after this run"
+    version = run.facts["ksched"]["version"]
+    if version != __version__:
+        cause += f", which ksched {version} made"
+    return (f"{cause}. It was re-simulated with its recorded settings.",)
 
 
 def fallback_note(error: InputError) -> str:

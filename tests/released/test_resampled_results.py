@@ -27,6 +27,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_pat
     results = shutil.copytree(RESULTS, tmp_path / "results")
     text = " ".join(command("report", results).split())
     assert "shortest-first" in text and FEW_BLOCKS in text
+    assert "intervals come from" not in text
     verdicts = pd.read_csv(results / "report" / "tables" / "comparison.csv")["verdict"]
     assert set(verdicts) == {"untested", "equal"}
     assert "<svg" in (results / "report" / "index.html").read_text("utf-8")

@@ -10,6 +10,7 @@ from statistics import fmean
 from ksched.common import nouns
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
 from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
+from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import Column, is_all_resampled, separating_column
@@ -84,6 +85,8 @@ def scope(comparison: Comparison) -> str:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
             opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
+            if comparison.frame["note"].astype(str).str.startswith((FEW_BLOCKS, FEW_USERS)).any():
+                opening = f"Values are those of {subject}."
         sentences.append(opening)
     if fixed:
         aspects = dict.fromkeys(a for w in fixed for a in seed_variation(comparison.fingerprints.get(w, ())))

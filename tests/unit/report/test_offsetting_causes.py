@@ -1,5 +1,8 @@
 """The cause of a near tie is stated in times, not as shares of a difference that is almost zero."""
 
+from unittest.mock import Mock, patch
+
+import pandas as pd
 import pytest
 
 import ksched
@@ -28,3 +31,13 @@ def test_parts_that_offset_each_other_are_times(baseline, word, own, others):
     assert text.startswith(f"The {word} of ") and ", 3.00 s, is the net of opposite effects: " in text
     assert f"33% of all, {own} the mean by 30.0 s, and the other jobs {others} it by 27.0 s." in text
     assert "% of the" not in text
+
+
+def test_parts_of_one_sign_are_not_called_opposite():
+    """Small jobs gain 8 s of the mean, medium ones 7 s, and large ones lose 5 s."""
+    parts = pd.DataFrame({"group": ["small jobs", "medium jobs", "large jobs"], "part_s": [-8.0, -7.0, 5.0]})
+    parts = parts.assign(metric="job_wait_mean", by="size", job_share=1 / 3, largest_job_s=-1.0)
+    parts["difference_s"] = 3 * parts["part_s"]
+    with patch("ksched.report.page.sections.explanation.explained", return_value=("mine", "job_wait_mean")):
+        text = cause(Mock(causes=lambda policy, workload: parts), "")
+    assert "make 80% of the gain" in text and "Large jobs (33%) lose 15.0 s" in text

@@ -64,7 +64,8 @@ def cause(comparison: Comparison, workload: str) -> str:
     )
     is_one_job = largest / total > 0.5 and not math.isclose(largest, part)
     offset = -parts.loc[parts["by"] == most["by"], "share"].clip(upper=0).sum()
-    if max(offset, largest / total - 1) > _MOST_OFFSET:
+    is_opposed = most["share"] > 1 and offset > _MOST_OFFSET
+    if is_opposed or largest / total - 1 > _MOST_OFFSET:
         text = f"The {subject}, {_time(total)}, is the net of opposite effects: {group} {_effect(part, 'the mean')}"
         text += f" (one of them alone by {_time(largest)})" if is_one_job else ""
         text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it')}."
