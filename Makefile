@@ -21,7 +21,7 @@ check:
 
 release-check: $(DEV)
 	$(BIN)/pytest -q -n auto --dist loadfile --no-loadscope-reorder -m release
-	$(BIN)/pytest tests/benchmarks -q -n auto --benchmark-disable -m release
+	$(BIN)/pytest tests/benchmarks -q -n auto --benchmark-disable
 
 # The pages under docs/reference/, after a change to a docstring, an option, a key or a column.
 reference: $(DEV)

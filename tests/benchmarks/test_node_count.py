@@ -38,7 +38,6 @@ def report(benchmark: BenchmarkFixture, what: str) -> None:
 
 @pytest.mark.parametrize("nodes", SIZES)
 @pytest.mark.parametrize("case", CASES)
-@pytest.mark.sample(1)
 def test_decisions(benchmark: BenchmarkFixture, case: str, nodes: int) -> None:
     run = NodeCountRun(case, nodes)
     benchmark.pedantic(run.batch, rounds=BATCHES)
@@ -47,7 +46,6 @@ def test_decisions(benchmark: BenchmarkFixture, case: str, nodes: int) -> None:
 
 @pytest.mark.parametrize("nodes", SIZES)
 @pytest.mark.parametrize("case", [ONE_TEMPLATE, ALL_DISTINCT])
-@pytest.mark.sample(1)
 def test_nearly_full_cluster(benchmark: BenchmarkFixture, case: str, nodes: int) -> None:
     """All but a few nodes have no pod slot left."""
     framework = framework_over(cluster(nodes, pods=2))

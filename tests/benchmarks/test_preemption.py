@@ -30,7 +30,6 @@ def report(benchmark: BenchmarkFixture, what: str, pods: int) -> None:
 
 
 @pytest.mark.parametrize(("nodes", "pods"), [(50, 40), (500, 400), (1000, 800), (5000, 2000)])
-@pytest.mark.sample(1)
 def test_preemption_basic(benchmark: BenchmarkFixture, nodes: int, pods: int) -> None:
     framework = full_framework(nodes)
     benchmark.pedantic(preempt_all, args=(framework, pods), rounds=1)
@@ -41,7 +40,6 @@ def test_preemption_basic(benchmark: BenchmarkFixture, nodes: int, pods: int) ->
 @pytest.mark.parametrize(
     ("nodes", "pods", "shared"), [(50, 40, True), (500, 400, True), (500, 200, False), (2000, 400, True)]
 )
-@pytest.mark.sample(1)
 def test_preemption_basic_in_the_modelled_cluster(
     benchmark: BenchmarkFixture, nodes: int, pods: int, shared: bool
 ) -> None:

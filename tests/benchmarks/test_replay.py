@@ -38,7 +38,6 @@ def running_cluster(nodes: int) -> Cluster:
 
 
 @pytest.mark.parametrize("nodes", [100, 1000])
-@pytest.mark.sample(1)
 def test_bare_pod(benchmark: BenchmarkFixture, nodes: int) -> None:
     cluster = running_cluster(nodes)
     kernel, numbers = cluster.kernel, count()
@@ -60,7 +59,6 @@ def test_bare_pod(benchmark: BenchmarkFixture, nodes: int) -> None:
 
 
 @pytest.mark.parametrize("nodes", [100, 1000])
-@pytest.mark.sample(1)
 def test_job_pod(benchmark: BenchmarkFixture, nodes: int) -> None:
     cluster = running_cluster(nodes)
     kernel, numbers = cluster.kernel, count()

@@ -20,7 +20,6 @@ from scheduler_perf import SCENARIOS, SIZES, Scenario
 @pytest.mark.benchmark(timer=time.process_time)
 @pytest.mark.parametrize("nodes", SIZES)
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name)
-@pytest.mark.sample(1)
 def test_decisions(benchmark: BenchmarkFixture, scenario: Scenario, nodes: int) -> None:
     run = ScenarioRun(scenario, nodes)
     benchmark.pedantic(run.decide, setup=lambda: ((run.batch(),), {}), rounds=run.batches)

@@ -132,7 +132,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
     assert "In the imported cluster, NodePool" in screen and "activeDeadlineSeconds" in screen
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
     command = ["compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")

@@ -342,6 +342,7 @@ def test_a_required_term_of_the_pod_said_twice_changes_nothing(case: Case) -> No
 # -- whether the relations have anything to bite on --------------------------------------------------------------------
 
 
+@pytest.mark.release
 def test_cases_of_this_kind_make_every_plugin_reject_or_score_and_pods_be_evicted() -> None:
     rejecting: Counter[str] = Counter()
     scoring: Counter[str] = Counter()

@@ -137,7 +137,7 @@ def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(fold
     assert placements(policies, [1, 3], folder, jobs=2) == alone
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_stateful_plugins_give_equal_tables_on_dask(folder):
     distributed = pytest.importorskip("distributed")
     spellings = [(way, name) for way in ("file", "cell") for name in ("class attribute", "bound method", "iterator")]

@@ -47,7 +47,7 @@ def same(experiment: Path, folder: Path, *only: str) -> int:
     return len(cached)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_half_an_hour_under_the_default_policy_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
     assert same(half_an_hour, tmp_path, "--only", "seed=1", "--only", "policy=default") == 1
 

@@ -23,6 +23,7 @@ DOCUMENTED = {name: pkgutil.resolve_name(name) for name in re.findall(r"^::: (\S
 FUNCTIONS = [name for name, value in DOCUMENTED.items() if inspect.isfunction(value)]
 ASSUMED = {"ksched": ksched, "np": np, "stats": statistics}
 """The imports that the reference tells its readers to make."""
+LONG_EXAMPLES = ("run_benchmark",)
 
 
 def docstrings_with_examples():
@@ -31,7 +32,9 @@ def docstrings_with_examples():
             for node in ast.walk(ast.parse(source)):
                 documented = isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef)
                 if documented and ">>> " in (text := ast.get_docstring(node) or ""):
-                    yield pytest.param(text, id=f"{path.relative_to(ROOT)}:{getattr(node, 'name', '')}")
+                    name = getattr(node, "name", "")
+                    marks = [pytest.mark.release] if name in LONG_EXAMPLES else []
+                    yield pytest.param(text, id=f"{path.relative_to(ROOT)}:{name}", marks=marks)
 
 
 def run_examples(docstring):

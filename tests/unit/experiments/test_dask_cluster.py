@@ -105,6 +105,7 @@ def test_the_scheduler_never_has_more_than_two_runs_a_worker(cluster, tmp_path, 
     assert 0 < most <= 4
 
 
+@pytest.mark.release
 def test_a_killed_driver_loses_no_finished_run_and_resumes_to_the_same_bytes(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(24)]
     sweep(specs, tmp_path / "calm", jobs=2)

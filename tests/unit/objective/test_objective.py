@@ -209,7 +209,7 @@ def test_evaluate_fails_on_an_exit_and_passes_on_ctrl_c(tmp_path, body, error):
         ksched.evaluate({"mine": f"{tmp_path}/mine.py:Mine"}, JOBS, nodes=NODES, jobs=1, progress=False)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_metric_of_ones_own_may_be_maximized(tmp_path):
     @ksched.report.metric("prompt_jobs", title="Prompt jobs", unit="jobs", better="higher")
     def prompt_jobs(run):
@@ -231,7 +231,7 @@ def test_the_notes_of_the_import_are_shown(capsys):
     assert "colour" in capsys.readouterr().err
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_isolation_values_are_the_same_and_no_error_is_inherited(objective, tmp_path):
     pids = tmp_path / "pids"
     packs = source(f"print(os.getpid(), file=open({str(pids)!r}, 'a')); {PACKS}")

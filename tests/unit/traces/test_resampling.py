@@ -202,7 +202,7 @@ def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path)
     assert waits(results) == waits(sweep.results)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_objective_averages_the_draws(folder, sweep):
     pairs = ksched.compare(sweep.results).pairs.query("metric == 'job_wait_mean'")
     with ksched.Objective(fragment(folder), metric="job_wait_mean", baseline="Fifo") as objective:
