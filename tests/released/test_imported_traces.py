@@ -16,6 +16,9 @@ HASHES = {
     "0.5.0/imported/kubectl": "8f90ee0f3d925499afab231f5c89fbbe4ead7ae2232633ef50b70d60fe162537",
     "0.5.0/imported/audit-log": "3bd258b269e6025391e29ada9db541325a2025097411649430d76ea0ac89e124",
     "0.5.0/imported/recording": "e82e5ca29f0a97e9f14063c933d3a7bce1fc4e72f3f57aca8a933802933e727f",
+    "0.6.0/imported/kubectl": "e9ba18d19ca7298d9808667635840cce4b3856cb3bb2e47879238c68b4480123",
+    "0.6.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
+    "0.6.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
 }
 
 pytestmark = pytest.mark.parametrize("name", HASHES)

@@ -37,3 +37,9 @@ def test_a_stored_recording_is_imported_and_replayed_as_it_was(tmp_path):
     tables = pd.read_csv(StringIO(replayed)), pd.read_csv(FOLDER / "recording.csv")
     ends = [table.groupby(["policy", "job"])["t_finished_us"].max().fillna(0).to_dict() for table in tables]
     assert ends[0] == pytest.approx(ends[1], abs=100_000)
+
+
+def test_a_stored_recording_keeps_its_queues_and_jobs():
+    folder = Path(__file__).parent / "0.6.0" / "imported"
+    now = ksched.load_trace("recording", data=folder / "recording.jsonl.gz")
+    assert now.content_hash == ksched.load_trace(folder / "recording").content_hash

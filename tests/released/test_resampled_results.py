@@ -15,12 +15,21 @@ from tests.released.test_inspection import command
 
 FOLDER = Path(__file__).parent / "0.5.0" / "resampled"
 RESULTS = FOLDER / "results"
+BOOTSTRAPPED = Path(__file__).parent / "0.6.0" / "resampled"
 
 pytestmark = pytest.mark.slow
 
 
-def run_of(policy, draw):
-    return find_run(RESULTS, axes={"policy": policy, "seed": str(draw)})
+def run_of(folder, policy, draw):
+    return find_run(folder / "results", axes={"policy": policy, "seed": str(draw)})
+
+
+def assert_same_figures(folder, results):
+    keys = ["run_id", "metric", "part"]
+    then = pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str"))
+    now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
+    both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
+    assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
 
 
 def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_path):
@@ -31,12 +40,14 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_pat
     verdicts = pd.read_csv(results / "report" / "tables" / "comparison.csv")["verdict"]
     assert set(verdicts) == {"untested", "equal"}
     assert "<svg" in (results / "report" / "index.html").read_text("utf-8")
-    keys = ["run_id", "metric", "part"]
-    then = pd.read_csv(FOLDER / "per_run.csv", dtype=dict.fromkeys(keys, "str"))
-    now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
-    both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
-    assert both["value_now"].tolist() == pytest.approx(both["value_then"].tolist(), nan_ok=True)
+    assert_same_figures(FOLDER, results)
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
+
+
+def test_the_report_of_a_block_bootstrap_has_the_figures_it_had(tmp_path):
+    results = shutil.copytree(BOOTSTRAPPED / "results", tmp_path / "results")
+    command("report", results, "--no-figures")
+    assert_same_figures(BOOTSTRAPPED, results)
 
 
 def test_each_draw_keeps_its_workload():
@@ -46,13 +57,14 @@ def test_each_draw_keeps_its_workload():
     assert {run["trace"]["content_hash"] for run in runs} == drawn | {trace.content_hash}
 
 
-def test_explain_life_and_diff_simulate_a_draw_again():
+@pytest.mark.parametrize("folder", [FOLDER, BOOTSTRAPPED], ids=lambda folder: folder.parent.name)
+def test_explain_life_and_diff_simulate_a_draw_again(folder):
     """The runs have no table of decisions, so the answers need the same workload as then."""
-    run = run_of("shortest-first", 3)
+    run = run_of(folder, "shortest-first", 3)
     pod = max(run.rows("pods"), key=lambda row: row["t_scheduled_us"] - row["t_create_us"])
     assert pod["t_scheduled_us"] > pod["t_create_us"]
     explained = json.loads(command("explain", run.folder, "--pod", pod["pod"], "-o", "json"))
     assert explained["node"] == pod["node"]
     lived = json.loads(command("life", run.folder, "--pod", pod["pod"], "-o", "json"))
     assert {pod["t_create_us"], pod["t_scheduled_us"]} <= {event["t_us"] for event in lived["events"]}
-    assert ksched.diff(run_of("default", 3).folder, run.folder).differing > 0
+    assert ksched.diff(run_of(folder, "default", 3).folder, run.folder).differing > 0

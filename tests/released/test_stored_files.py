@@ -28,6 +28,7 @@ TRACES = {
     "8b7b70e": ("6f3e4e3be83267f6832da2826856dacd2c20e936d4a9f16a337776ad67989ef9", [2, 24, 24]),
     "0.4.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
     "0.5.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
+    "0.6.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
 }
 """Content hash, and the numbers of nodes, workloads and pods."""
 
