@@ -177,7 +177,7 @@ def checked_metrics(experiment: Experiment, more: Iterable[Metric | Function] = 
     """Collect the metrics of an experiment's report, so that a wrong name is reported before the first run."""
     written = experiment.document
     where = written.where(("metrics",))
-    named = [find_metric(one, base=experiment.folder, where=where) for one in written.data.get("metrics", ())]
+    named = [find_metric(str(one), base=experiment.folder, where=where) for one in written.data.get("metrics", ())]
     known = all_metrics([*named, *more])
     for name in written.data.get("primary", ()):
         find_name(name, known, where=written.where(("primary",)))

@@ -312,7 +312,7 @@ def _goals(experiment: Experiment, keys: TuneKeys) -> tuple[dict[str, Metric], l
     document = experiment.document
     where = document.where(("metrics",))
     known = all_metrics(
-        [find_metric(one, base=experiment.folder, where=where) for one in document.data.get("metrics", ())]
+        [find_metric(str(one), base=experiment.folder, where=where) for one in document.data.get("metrics", ())]
     )
     goals = []
     for number, name in enumerate(keys.goal):

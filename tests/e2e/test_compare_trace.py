@@ -155,3 +155,17 @@ trace: {path: jobs, replay: {mode: timestamp, estimates: run-time}}
 """)
     report, _ = compare(cli, "study.yaml")
     assert re.search(r"mine against default: [^;]*wait", report)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("primary: [7]", "'7'"),
+        ("metrics: [7]", "7"),
+        ('autoscaling: {descheduler: {strategies: {"mine.py:Order": }}}', "deschedule, balance"),
+    ],
+)
+def test_a_name_of_the_wrong_kind_is_one_message(cli, line, message):
+    Path("study.yaml").write_text(f"name: study\ntrace: {{path: jobs}}\n{line}\n")
+    done = cli("compare", "study.yaml", *OUTPUT)
+    assert done.complains("study.yaml:3", message), done.err

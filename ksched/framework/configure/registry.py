@@ -260,10 +260,11 @@ def _checked_name(cls: type, reference: str, where: str | None, family: Family) 
     if args is not None and not (isinstance(args, type) and issubclass(args, BaseModel)):
         raise InputError(f"Args of plugin {name} ({reference}) is not a pydantic model", where=where)
     if not any(callable(getattr(cls, method, None)) for method in family.points.values()):
+        suggestion = meant_methods(cls) if family is PLUGINS else None
         raise InputError(
             f"plugin {name} ({reference}) implements no extension point",
             where=where,
-            hint=meant_methods(cls) or "write at least one of: " + ", ".join(family.points.values()),
+            hint=suggestion or "write at least one of: " + ", ".join(family.points.values()),
         )
     if family is PLUGINS and not cls.__module__.startswith("ksched_plugins."):
         check_methods(cls, name, where=where)

@@ -67,7 +67,7 @@ class QueueOptions:
         return ends
 
     def failures_for_longest_backoff(self) -> int:
-        """Return the number of failures from which on the back-off no longer grows."""
+        """Return the fewest failures that give the longest back-off."""
         ends = [self.backoff_ends(0, failures) for failures in range(MAX_DOUBLINGS + 2)]
         return ends.index(ends[-1])
 

@@ -89,6 +89,7 @@ def named_primary(
 def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
     """Resolve a user's spelling to (metric, part or ""): ``pending_p99``, ``pending p99``, ``imbalance_mean.gpu``, or
     its title. Raise InputError with the nearest name for anything else."""
+    text = str(text)  # YAML may have read it as a number
     spoken = {_plain(metric.title): name for name, metric in known.items()} | {_plain(name): name for name in known}
     for name, dot, part in ((text, "", ""), text.partition(".")):
         if _plain(name) in spoken and (part or not dot):
