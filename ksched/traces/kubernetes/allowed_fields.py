@@ -66,7 +66,7 @@ DISRUPTION_ANNOTATIONS = (
 """The annotations that say whether a pod may be evicted or a node removed."""
 ANNOTATIONS = (
     *DISRUPTION_ANNOTATIONS,
-    "alibabacloud.com/gpu-index",
+    *(f"alibabacloud.com/gpu-{name}" for name in ("card-model", "count", "index", "milli")),
     "batch.kubernetes.io/job-completion-index",
     "cluster-autoscaler.kubernetes.io/pod-scale-up-delay",
     "controller.kubernetes.io/pod-deletion-cost",
@@ -74,7 +74,7 @@ ANNOTATIONS = (
     *(f"ksched.dev/{name}" for name in ("deadline-s", "estimated-run-s", "requested-run-s", "gang", "gang-min")),
     *(f"ksched.dev/{name}" for name in ("job", "model", "recorded", "scaling", "submitted-size", "workload")),
     "kubernetes.io/config.mirror",
-    "kueue.x-k8s.io/pod-group-total-count",
+    *(f"kueue.x-k8s.io/{name}" for name in ("pod-group-name", "pod-group-total-count", "prebuilt-workload-name")),
     *(f"kueue.x-k8s.io/podset-{name}-topology" for name in ("preferred", "required", "unconstrained")),
     *(f"kueue.x-k8s.io/podset-slice-{name}" for name in ("required-topology", "required-topology-constraints", "size")),
     "kueue.x-k8s.io/workload",
