@@ -158,12 +158,19 @@ class ExperimentKeys(Options):
 FILE = "experiment.yaml"
 
 
-def load_experiment(path: Path | str, *, study: TraceStudy | None = None, data: Path | None = None) -> Experiment:
+def load_experiment(
+    path: Path | str, *, study: TraceStudy | None = None, replicate: bool | int = False, data: Path | None = None
+) -> Experiment:
     """Read an experiment file, or take a trace for one that compares shipped policies on it.
 
-    ``study`` says what to compare on a trace, which is found under ``data``.
+    ``study`` says what to compare on a trace, which is found under ``data``. Without it, ``replicate=True`` asks
+    for enough replicates of the trace for a verdict, and a number for so many draws.
     Raises InputError that names file, line and dotted path of what is wrong.
     """
+    if replicate is not False:
+        if study is not None:
+            raise InputError("'replicate' cannot be combined with 'study'", hint="use TraceStudy(draws=...)")
+        study = TraceStudy(draws=None if replicate is True else replicate)
     path = Path(path)
     file = path / FILE if path.is_dir() else path
     if is_experiment_file(path):

@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import ksched
+import ksched.experiments
 from docs.tools.public_names import by_module, manual, public_names, shipped_code
 from tests.released.interface import interface
 from tests.released.signatures import signatures
@@ -27,9 +28,11 @@ def freeze_interface(folder: Path) -> None:
     mentioned = set(re.findall(r"[.`](\w+)", text + code))
     found = signatures(map(":".join, names))
     offered = {name: value for name, value in found.items() if {*name.partition(":")[2].split(".")[1:]} <= mentioned}
+    exported = signatures(f"ksched.experiments:{name}" for name in ksched.experiments.__all__)
     files = {
         "interface.json": json.dumps(interface(), indent=1, sort_keys=True),
         "signatures.json": json.dumps(offered, indent=1, sort_keys=True),
+        "experiments_signatures.json": json.dumps(exported, indent=1, sort_keys=True),
         "imports.txt": "\n".join(f"{module}: {', '.join(group)}" for module, group in by_module(names)),
         "modules.txt": "\n".join(sorted(set(re.findall(r"python -m (ksched\.[\w.]+)", text)))),
     }

@@ -11,12 +11,14 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
+from ksched.errors import InputError
+from ksched.experiments import load_experiment
 from tests.released.interface import interface
 from tests.released.signatures import incompatibilities, signature
 
 VERSIONS = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
 IMPORTS = sorted({line for version in VERSIONS for line in (version / "imports.txt").read_text().splitlines()})
-SIGNATURES = sorted(Path(__file__).parent.glob("*/signatures.json"))
+SIGNATURES = sorted(Path(__file__).parent.glob("*/*signatures.json"))
 MODULES = sorted({name for path in Path(__file__).parent.glob("*/modules.txt") for name in path.read_text().split()})
 
 
@@ -46,7 +48,7 @@ def test_released_documents_import_what_they_imported(line: str) -> None:
     assert [name for name in names.split(", ") if not hasattr(found, name)] == []
 
 
-@pytest.mark.parametrize("path", SIGNATURES, ids=lambda path: path.parent.name)
+@pytest.mark.parametrize("path", SIGNATURES, ids=lambda path: f"{path.parent.name}-{path.stem}")
 def test_released_calls_still_bind(path: Path) -> None:
     broken = {}
     for name, released in json.loads(path.read_text()).items():
@@ -61,6 +63,24 @@ def test_released_calls_still_bind(path: Path) -> None:
         if released is not None and (current is None or any(incompatibilities(released, current))):
             broken[name] = (released, current)
     assert broken == {}
+
+
+def test_every_release_lists_what_the_experiments_package_exported() -> None:
+    assert [path.parent for path in SIGNATURES if path.stem == "experiments_signatures"] == VERSIONS
+
+
+def test_load_experiment_replicates_a_trace_but_not_a_file() -> None:
+    sample = Path(__file__).parent / "0.5.0" / "resampled"
+
+    def replicates(path: Path, replicate: bool | int) -> dict[str, int] | None:
+        return load_experiment(path, replicate=replicate).document.data["trace"].get("replicates")
+
+    assert replicates(sample / "trace", False) is None
+    assert replicates(sample / "trace", True)
+    assert replicates(sample / "trace", 5) == {"draws": 5}
+    assert replicates(sample, True) == replicates(sample, False)
+    with pytest.raises(InputError, match="applies to a trace"):
+        replicates(sample, 5)
 
 
 @pytest.mark.parametrize(
