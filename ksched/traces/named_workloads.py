@@ -1,7 +1,8 @@
 """Named workloads: busy periods of public traces, on so few nodes that jobs wait, with run time estimates.
 
-Periods and node counts follow from the load alone. The period is the one with the most work among those with at most
-10,000 jobs, and the node count is the one whose offered load is nearest to 0.8 and that fits the largest job.
+Periods and node counts follow from the load alone. The large workloads keep every job of their period, at an offered
+load of about 0.7. The small ones, named ``*-busy``, leave out long jobs. Their period has the most work among those
+with at most 10,000 jobs, and their node count fits the largest job and gives the offered load nearest to 0.8.
 A released definition never changes, because stored results name it.
 """
 
@@ -25,6 +26,7 @@ EDIT_NOTE = "the named workload "
 """The start of the manifest's note that states the edit."""
 MAX_OVERESTIMATE = 3
 _SECOND_US = 1_000_000
+_EVERY_JOB = "submit >= 0"
 
 
 @dataclass(frozen=True)
@@ -86,6 +88,33 @@ class NamedWorkload:
 NAMED_WORKLOADS = {
     workload.name: workload
     for workload in (
+        NamedWorkload(
+            name="philly-large",
+            source="philly:pollux",
+            where=_EVERY_JOB,
+            jobs_text="all of Philly's jobs",
+            first_day=56,
+            days=42,
+            job_count=28_097,
+            node_kind="gpus == 8",
+            node_count=60,
+            node_text="8 GPUs",
+            resource="gpus",
+        ),
+        NamedWorkload(
+            name="kth-year",
+            source="swf:KTH-SP2-1996-2.1-cln@10",
+            where=_EVERY_JOB,
+            jobs_text="all of KTH SP2's jobs",
+            first_day=0,
+            days=333,
+            job_count=28_475,
+            node_kind="cpu == 10",
+            node_count=10,
+            node_text="10 processors",
+            resource="cpu",
+            has_estimates=True,
+        ),
         NamedWorkload(
             name="philly-busy",
             source="philly:pollux",
