@@ -25,7 +25,7 @@ from ksched.framework.queue import Place
 from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
-from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, job_events, outcome_event, stored_life
+from ksched.inspection.stored import LifeEvent, TableRow, describe_decision, outcome_event, stored_life
 from ksched.objects import KubeObject, Pod
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
@@ -121,10 +121,8 @@ def life(
         spec = spec_of(found, experiment=experiment, data=data)
         events, notes = _simulated_life(found, spec, pods), change_notes(found, spec)
     except InputError as error:
-        events, notes = (
-            sorted([*stored_life(found, pods), *job_events(found, pods)], key=itemgetter(0)),
-            (fallback_note(error), *([_NO_ATTEMPTS] if found.omits_decisions else [])),
-        )
+        events = stored_life(found, pods)
+        notes = (fallback_note(error), *([_NO_ATTEMPTS] if found.omits_decisions else []))
     return Life(key, f"{found.label} (run {found.run_id})", events, (*others, *notes))
 
 

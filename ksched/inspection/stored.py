@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any
@@ -18,6 +19,8 @@ from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.objects import Pod
 from ksched.tables import PodView
 
+_ADMISSIONS = ("wait", "start")
+"""The actions of a job policy that follow a pod's creation. The others stop a pod."""
 _JOB_EVENT = ("job", "action", "size", "plugin", "reason")
 
 TableRow = Mapping[str, Any]
@@ -95,13 +98,21 @@ def _scores(top: Sequence[Candidate], profiles: Sequence[Mapping[str, Any]]) -> 
 
 def job_events(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:
     """List what job policies decided about some pods of one name, or about their gang while they existed."""
+    return list(map(_job_event, _job_rows(run, pods)))
+
+
+def _job_event(row: TableRow) -> LifeEvent:
+    return row["t_us"], "job policy", describe_decision(*(row[name] for name in _JOB_EVENT))
+
+
+def _job_rows(run: RecordedRun, pods: Sequence[TableRow]) -> list[TableRow]:
     if not pods or "job_events" not in run.facts["counts"]:
         return []
     first, end = pods[0], pods[-1]["t_end_us"]
     is_gang = "groups" in run.facts["counts"] and run.rows("groups", equals("workload", first["workload"]))
     key = "job" if is_gang else "pod"
     return [
-        (row["t_us"], "job policy", describe_decision(*(row[name] for name in _JOB_EVENT)))
+        row
         for row in run.rows("job_events", equals(key, first[key]))
         if first["t_create_us"] <= row["t_us"] and (end is None or row["t_us"] <= end)
     ]
@@ -141,6 +152,9 @@ def stored_life(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:
         for row in run.rows("decisions", lambda batch: batch["nominated_node"].is_valid(), columns)
         if key in row["victims"]
     ]
+    planned = _job_rows(run, pods)
+    admissions = deque(row for row in planned if row["action"] in _ADMISSIONS)
+    events += [_job_event(row) for row in planned if row["action"] not in _ADMISSIONS]
     if "losses" in run.facts["counts"]:
         events += [
             (row["t_us"], "kubelet", f"stopped by {row['cause']}, {row['run_s']:g} s of work lost")
@@ -149,6 +163,8 @@ def stored_life(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:
     decision = next(decisions, None)
     for pod, successor in zip(pods, [*pods[1:], None], strict=True):
         events.append((pod["t_create_us"], "api-server", "created"))
+        while admissions and (successor is None or admissions[0]["t_us"] < successor["t_create_us"]):
+            events.append(_job_event(admissions.popleft()))
         while decision is not None and (successor is None or decision["t_us"] < successor["t_create_us"]):
             events += _attempt_events(decision)
             decision = next(decisions, None)
