@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
 from ksched.objects import Job, KubeObject
@@ -19,3 +19,12 @@ class Workloads(Protocol):
 
     def set_suspended(self, job: Job, suspended: bool) -> None:
         """Write ``spec.suspend`` of a Job, retrying for as long as it exists."""
+
+    def will_be_replaced(self, uid: str) -> bool:
+        """Return whether a pod of a trace was lost, as in a crash or a drain, and its job still has its work to do.
+
+        A pod that a job policy stops is not lost. A new plan follows when the answer becomes False.
+        """
+
+    def predecessors(self, uid: str) -> Sequence[str]:
+        """List the uids of the lost pods that a pod of a trace replaces."""

@@ -21,6 +21,7 @@ from ksched.traces.kubernetes.inventory import is_needed
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
 from ksched.traces.kubernetes.states import END_STATES, IDENTITY, disruption_of, node_essence, node_state, pod_state
+from ksched.traces.kubernetes.submissions import group_metadata
 
 Key = tuple[str, str]
 _BLOCK = 1 << 16
@@ -71,10 +72,11 @@ def _reduced(manifest: Json, *, is_first: bool) -> Json:
         return _submission(manifest, is_first=is_first)
     if manifest["kind"] != "Pod":
         kept = reduced_object(manifest)
-        return {**kept, "metadata": kept["metadata"] | picked(manifest["metadata"], ["uid"])}
+        identity = IDENTITY if GroupKind.of(manifest) in KUEUE_CONFIGURATION else ["uid"]
+        return {**kept, "metadata": kept["metadata"] | picked(manifest["metadata"], identity)}
     state = pod_state(manifest)
     if not is_first:
-        return state
+        return {**state, "metadata": state["metadata"] | group_metadata(manifest)}
     meta = picked(manifest["metadata"], _RELATIONS)
     return {"apiVersion": "v1", **state, "metadata": state["metadata"] | meta, "spec": manifest["spec"]}
 
@@ -87,7 +89,8 @@ def _known(reduced: Json) -> _Known:
     elif reduced["kind"] == "Pod":
         state = pod_state(reduced)
         has_ended = state["status"].get("phase") in END_STATES
-        essence = state["spec"], has_ended, "deletionTimestamp" in state["metadata"], disruption_of(state)
+        is_deleted = "deletionTimestamp" in state["metadata"]
+        essence = state["spec"], has_ended, is_deleted, disruption_of(state), group_metadata(reduced)
     elif kind in SUBMISSIONS:
         essence = _submission(reduced, is_first=False)
     heading = picked(reduced, ("apiVersion", "kind", "metadata")) if kind in _QUEUEING else None

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Final
 
+from ksched.errors import InputError
 from ksched.objects.machinery.meta import KubeObject
 
 QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
@@ -19,6 +21,8 @@ SOURCE_NAMESPACE: Final = "ksched.dev/namespace"
 """Label of a trace's pods that come from a cluster with Kueue: the namespace that they had there."""
 WORKLOAD_PRIORITY: Final = "ksched.dev/workload-priority"
 """Annotation of such pods: the priority that their Workload had. It counts unless their priority class is known."""
+QUEUE_ABSENCES: Final = "ksched.dev/absent-s"
+"""Annotation of a history's ClusterQueue or Cohort: the times at which it vanishes and appears in turn."""
 
 Owners = Mapping[tuple[str, str, str], KubeObject]
 """Workloads by kind, namespace and name."""
@@ -26,6 +30,23 @@ _OWNER_KINDS: Final = {
     ("batch/v1", "Job"),
     *(("apps/v1", kind) for kind in ("ReplicaSet", "Deployment", "StatefulSet")),
 }
+
+
+def pod_group_name(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str | None:
+    """Return the name of a pod's group. From 0.18 on, Kueue prefers the annotation (upstream: GetPodGroupName)."""
+    return annotations.get(POD_GROUP_NAME) or labels.get(POD_GROUP_NAME)
+
+
+def absences_of(annotations: Mapping[str, str]) -> list[float]:
+    """Read :data:`QUEUE_ABSENCES`, in seconds. Raise InputError if it is malformed."""
+    text = str(annotations.get(QUEUE_ABSENCES, ""))
+    try:
+        times = [float(part) for part in text.split(",") if part]
+    except ValueError:
+        times = [math.nan]
+    if any(map(math.isnan, times)) or times != sorted(times):
+        raise InputError(f"{QUEUE_ABSENCES}: {text!r:.60} is not a list of rising times", hint="remove the annotation")
+    return times
 
 
 def owner_key(obj: KubeObject) -> tuple[str, str, str]:

@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.framework.gangs import tracked_gang
 from ksched.objects import Job, KubeObject, Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.objects.kueue_labels import POD_GROUP_NAME, POD_GROUP_TOTAL, POD_SET, QUEUE_NAME
+from ksched.objects.kueue_labels import POD_GROUP_TOTAL, POD_SET, QUEUE_NAME, pod_group_name
 from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
@@ -77,7 +77,8 @@ def as_gang(obj: KubeObject, number: int) -> KubeObject:
     ``number`` distinguishes Jobs whose names are not yet generated.
     """
     if isinstance(obj, Pod) and _asks_for_topology(meta := obj.metadata):
-        name, size = meta.labels.get(POD_GROUP_NAME), meta.annotations.get(POD_GROUP_TOTAL, "")
+        name = pod_group_name(meta.labels, meta.annotations)
+        size = meta.annotations.get(POD_GROUP_TOTAL, "")
         return obj.replaced(metadata=_in_gang(meta, name, size)) if name and size.isdecimal() else obj
     if not isinstance(obj, Job) or not _asks_for_topology(meta := obj.spec.template.metadata):
         return obj

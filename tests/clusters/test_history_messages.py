@@ -78,6 +78,8 @@ def test_an_invalid_timestamp_in_a_recording_is_the_cause(line):
         (queue() | {"spec": "all"}, "spec must be a map"),
         (kueue("ClusterQueue", "team", resourceGroups="cpu"), "spec.resourceGroups must be a list"),
         (kueue("ClusterQueue", "team", resourceGroups=[{"flavors": [None]}]), "flavors[0] must be a map"),
+        (queue(-1), "nominalQuota must not be negative"),
+        (kueue("ClusterQueue", "team", resourceGroups=[{"flavours": [{}]}]), "needs flavors; it has flavours"),
         (queue("many"), "nominalQuota must be a quantity"),
         (kueue("LocalQueue", "team", clusterQueue=["team"]), "clusterQueue must be a string"),
     ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from pathlib import Path
 
 import pytest
@@ -11,15 +12,19 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan
 from ksched.experiments.of_trace import TraceStudy
+from ksched.objects.kueue_labels import absences_of
 from ksched.traces import write_trace
+from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.formats.kubectl import read_dump
 from ksched.traces.kubernetes.cluster_record import ClusterRecord
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.queue_configuration import QueueUse
 from ksched.traces.kubernetes.recorded import recorded_queues
+from ksched.traces.replay import snapshot_pods
 from tests.clusters.record_kueue import planned_jobs
 from tests.clusters.test_allowed_fields import snapshot
 from tests.clusters.test_dump_files import printed
+from tests.unit.traces import test_history as audit
 
 BEGIN = 1_800_000_000
 ONE_BY_ONE = [0, 100, 200, 300]
@@ -50,11 +55,12 @@ def in_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def history(*objects, queues=("default",) * 4, apart_s=0):
+def history(*objects, queues=("default",) * 4, apart_s=0, later=()):
     """Import a recording with one pod in each of these queues, which runs for 100 s."""
     size = {"cpu": "8", "memory": "8Gi", "pods": "9"}
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"allocatable": size}}
     changes = [(0, "LISTED", obj) for obj in (node, *objects)]
+    changes += later
     for number, name in enumerate(queues):
         labels = {"kueue.x-k8s.io/queue-name": name} if name else {}
         pod = {"kind": "Pod", "metadata": {"name": f"p{number}", "namespace": "ml", "labels": labels}}
@@ -168,3 +174,60 @@ def test_a_snapshot_supplies_the_queues(monkeypatch):
     assert objects == recorded_queues(history(FLAVOR, LOCAL, queue()))
     assert [flavor["metadata"]["name"] for flavor in record.objects.every("ResourceFlavor")] == ["any"]
     assert not record.warnings
+
+
+LENDER = kueue("ClusterQueue", "lender", **quota(1), cohort="all")
+
+
+def lending(lender, *changes):
+    return history(FLAVOR, LOCAL, queue(cohort="all"), later=[(time, change, lender) for time, change in changes])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("lender", "changes", "expected"),
+    [
+        (LENDER, [(0, "LISTED"), (0, "DELETED")], ONE_BY_ONE),
+        (LENDER, [(900, "ADDED")], ONE_BY_ONE),
+        (LENDER, [(0, "LISTED"), (50, "DELETED"), (170, "LISTED")], [0, 0, 100, 170]),
+        (kueue("Cohort", "all", **quota(1)), [(30, "ADDED"), (50, "DELETED")], [0, 30, 130, 230]),
+        (kueue("Cohort", "inner", **quota(1), parent="all"), [(30, "ADDED")], [0, 30, 100, 130]),
+    ],
+)
+def test_a_queue_lends_only_while_it_exists(lender, changes, expected):
+    trace = lending(lender, *changes)
+    assert trace.manifest.warnings[0].names[0] == f"{lender['kind']} {lender['metadata']['name']}"
+    assert waits(trace) == expected
+
+
+@pytest.mark.slow
+def test_a_lifetime_moves_with_the_arrivals():
+    trace = history(FLAVOR, LOCAL, queue(cohort="all"), apart_s=10, later=[(60, "ADDED", LENDER)])
+    for edits, created_s in (({"load": 2}, 30), ({"from": "5s"}, 55)):
+        lender = recorded_queues(edit_trace(trace, TraceEdits.model_validate(edits)))[0]
+        assert absences_of(lender["metadata"]["annotations"]) == [-math.inf, created_s]
+
+
+@pytest.mark.slow
+def test_an_audited_queue_exists_until_its_finalizer_is_removed():
+    deleted = LENDER["metadata"] | {"deletionTimestamp": audit.stamp(50)}
+    pod = audit.pod("p", 10)
+    pod["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "default"}
+    events = [audit.event(0, "create", obj) for obj in (audit.node("a"), FLAVOR, LOCAL, queue(), LENDER)]
+    events += audit.started(10, pod)
+    events.append(audit.event(50, "delete", LENDER | {"metadata": deleted | {"finalizers": ["in-use"]}}))
+    events.append(audit.event(80, "update", LENDER | {"metadata": deleted}))
+    Path("audit.log").write_text(audit.text_of(events))
+    lender = recorded_queues(ksched.load_trace("audit-log", data="audit.log"))[0]
+    assert absences_of(lender["metadata"]["annotations"]) == [70]
+
+
+@pytest.mark.slow
+def test_a_dump_keeps_a_group_name_that_is_an_annotation():
+    group = {"kueue.x-k8s.io/pod-group-name": "g"}
+    pods = [audit.pod(name, 0) for name in "ab"]
+    for pod in pods:
+        pod["metadata"] |= {"labels": {"kueue.x-k8s.io/queue-name": "team"}, "annotations": group}
+    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [audit.node("n"), *pods]}))
+    trace = ksched.load_trace("kubectl", data="cluster.json")
+    assert [pod.metadata.annotations.items() >= group.items() for _, pod in snapshot_pods(trace)] == [True, True]

@@ -63,9 +63,11 @@ class JobLevel:
         self._plan_count = 0
         self._most_jobs = 0
         frameworks[0].pods.not_admitted = self.reports.not_admitted
+        self.workloads: list[ClusterWorkloads] = []
         for policy in planner.policies:
             if hasattr(policy, "connect_workloads"):
                 workloads = ClusterWorkloads(scheduler.cluster, kernel, profiles, self.trigger.replan)
+                self.workloads.append(workloads)
                 call_plugin(policy, "connect_workloads", workloads)
 
     def next_change(self) -> int | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sequence
 from typing import Any
 
 from ksched.cluster.scheduler.port import ClusterPort, Handlers
@@ -15,12 +15,23 @@ from ksched.sim.kernel import SECOND, Kernel
 _RETRY = 5 * SECOND
 
 
+class LostPods:
+    """Knows which pods of a trace replace which. This one serves a cluster without a trace."""
+
+    def will_be_replaced(self, uid: str) -> bool:
+        return False
+
+    def predecessors(self, uid: str) -> Sequence[str]:
+        return ()
+
+
 class ClusterWorkloads:
     """The workloads whose pods go to one of the scheduler's ``profiles``. ``replan`` asks for a new job plan."""
 
     def __init__(
         self, cluster: ClusterPort, kernel: Kernel, profiles: Container[str], replan: Callable[[], object]
     ) -> None:
+        self.lost_pods = LostPods()
         self._cluster = cluster
         self._kernel = kernel
         self._profiles = profiles
@@ -43,6 +54,12 @@ class ClusterWorkloads:
         template = getattr(getattr(obj, "spec", None), "template", None)
         is_own = template is None or (template.spec.scheduler_name or DEFAULT_SCHEDULER) in self._profiles
         return obj if is_own else None
+
+    def will_be_replaced(self, uid: str) -> bool:
+        return self.lost_pods.will_be_replaced(uid)
+
+    def predecessors(self, uid: str) -> Sequence[str]:
+        return self.lost_pods.predecessors(uid)
 
     def set_suspended(self, job: Job, suspended: bool) -> None:
         is_writing = job.metadata.uid in self._wanted

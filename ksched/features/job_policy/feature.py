@@ -16,6 +16,7 @@ from ksched.cluster.scheduler.job_level import JobLevel
 from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.common.options import Options
 from ksched.errors import InputError, nearest
+from ksched.features.job_policy.lost_pods import LedgerLostPods
 from ksched.framework.jobs.store import Job, JobStore, Successor
 from ksched.objects import ObjectMeta, Pod
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
@@ -93,6 +94,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.planner.store.head_start_s = self._ledger.head_start_s
             level.workers.operator = workers
             level.planner.store.can_grow = True
+            for workloads in level.workloads:
+                workloads.lost_pods = LedgerLostPods(self._ledger, level.trigger.replan)
 
     def _decided(self, store: JobStore, event: JobEvent) -> None:
         job, action, size, plugin, reason, pods = event

@@ -14,6 +14,7 @@ import pyarrow.compute as pc
 from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved
+from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
@@ -205,8 +206,10 @@ def joined(tables: Tables, manifest: Manifest, source: str, data: Path | None) -
         if name == "pods":
             table = with_column(table, "node_id", pa.nulls(table.num_rows, pa.int32()))
         result[name] = _below(result[name], table) if name in result else table
-    if (objects := other.table("objects")) is not None:  # of two objects with one name, a replay keeps the later
-        result["objects"] = _below(objects, tables["objects"]) if "objects" in tables else objects
+    result = with_moved_absences(result, lambda time: time + max(-later, 0))
+    objects = with_moved_absences(other.tables(), lambda time: time + max(later, 0)).get("objects")
+    if objects is not None:  # of two objects with one name, a replay keeps the later
+        result["objects"] = _below(objects, result["objects"]) if "objects" in tables else objects
     return Change(result, f"{added['pods'].num_rows:,} pods added to {tables['pods'].num_rows:,}", min(later, 0))
 
 

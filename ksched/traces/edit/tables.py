@@ -11,6 +11,7 @@ import pyarrow.compute as pc
 
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
+from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
 from ksched.traces.schema import Manifest, Quality
 from ksched.traces.trace import Array, column, logical_pods, valid, with_column, workload_rows
 
@@ -120,6 +121,7 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     result = keep_pods({**tables, "pods": moved(pods, POD_TIMES, -start_us)}, keep)
     result["workloads"] = _submitted_with_pods(result, moved(result["workloads"], WORKLOAD_TIMES, -start_us))
     summary = f"{int(keep.sum()):,} of {len(keep):,} pods, {int(running.sum()):,} of them running at its beginning"
+    result = with_moved_absences(result, lambda time: time - start_us)
     return Change(_machines(result, start_us, end_us), summary, start_us)
 
 

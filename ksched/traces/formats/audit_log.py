@@ -39,6 +39,7 @@ from ksched.traces.kubernetes.log_lines import (
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import KINDS, Json, at, picked
 from ksched.traces.kubernetes.states import END_STATES, check_timestamps
+from ksched.traces.kubernetes.submissions import group_metadata
 from ksched.traces.schema import AUDIT_LOG_SOURCE
 from ksched.traces.trace import Trace
 
@@ -256,6 +257,8 @@ class _Log:
             self._node(history, time, verb, name, request, whole)
         elif kind in SUBMISSIONS:
             self._submission(history, time, event, kind, whole)
+        elif kind in KUEUE_CONFIGURATION:
+            self._queue(history, time, event, kind, whole)
         elif whole:
             history.record.objects.add(whole)
 
@@ -286,6 +289,15 @@ class _Log:
         if event["verb"] == "delete":
             history.submissions.delete(time, whole or named)
 
+    def _queue(
+        self, history: History, time: float, event: Mapping[str, Any], kind: GroupKind, whole: Json | None
+    ) -> None:
+        if whole is not None:
+            history.update_queue(time, whole, is_creation=event["verb"] == "create")
+        is_deleted = event["verb"] == "delete" or at(whole, "metadata.deletionTimestamp")
+        if is_deleted and not at(whole, "metadata.finalizers"):  # Kueue keeps a queue until its workloads have ended
+            history.delete_queue(time, whole or {"kind": kind.kind, "metadata": event["objectRef"]})
+
     def _node(self, history: History, time: float, verb: str, name: str, request: Json, whole: Json | None) -> None:
         known = history.nodes.state(name)
         if whole is None and verb != "delete":
@@ -308,6 +320,8 @@ class _Log:
             named.pop("uid", None)
         elif uid := at(request, "metadata.uid") or at(request, "preconditions.uid"):
             named["uid"] = uid
+        if not subresource:
+            named |= group_metadata(request)
         pod = whole or {"metadata": named, **picked(request, ["status"] if subresource == "status" else [])}
         if subresource == "binding":
             history.bind_pod(time, pod, at(request, "target.name"))
@@ -328,7 +342,8 @@ class _Log:
 
 def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
     """Return the nodes, submissions and unfinished pods of a snapshot, and give its other objects to ``record``."""
-    manifests = [found.to_dict() for found in read_dump(DumpFiles([path]), record)]
+    dump = DumpFiles([path])
+    manifests = [found.to_dict() for found in read_dump(dump, record)]
     for kind in ("Node", "Pod"):
         if not any(found["kind"] == kind for found in manifests):
             raise InputError(f"holds no {kind}s", where=str(path), hint=EXPORT)
@@ -336,12 +351,14 @@ def _read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
         record.objects.add(found)
     followed = (one for one in manifests if one["kind"] in ("Node", "Pod") or GroupKind.of(one) in SUBMISSIONS)
     unfinished = [one for one in followed if at(one, "status.phase") not in END_STATES]
-    for manifest in unfinished:
+    for manifest in (*unfinished, *dump.queues):
         try:
             check_timestamps(manifest)  # later, a line of the log would get the blame
         except InputError as error:
             where = f"{path}: {manifest['kind']} {at(manifest, 'metadata.name')}"
             raise InputError(error.message, where=where, hint=error.hint) from None
+    for queue in dump.queues:
+        record.objects.kueue.lifetimes.create(seconds(at(queue, "metadata.creationTimestamp")), queue)
     return unfinished
 
 

@@ -22,7 +22,7 @@ from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.history import History
 from ksched.traces.kubernetes.log_lines import TORN, is_torn, numbered_lines, reading
-from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import dated
 from ksched.traces.schema import RECORDING_SOURCE
@@ -113,6 +113,10 @@ def _take(history: History, time: float, line: Mapping[str, Any], caught_up: flo
         history.submissions.update(time, found, is_creation=change == "ADDED")
     elif GroupKind.of(found) in SUBMISSIONS:
         history.submissions.delete(time, found)
+    elif GroupKind.of(found) in KUEUE_CONFIGURATION and change != "DELETED":
+        history.update_queue(time, found, is_creation=change == "ADDED")
+    elif GroupKind.of(found) in KUEUE_CONFIGURATION:
+        history.delete_queue(time, found)
     elif change != "DELETED":
         history.record.objects.add(found)
 

@@ -432,7 +432,9 @@ class _Builder:
         if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
         if end is not None:
-            objects += self._objects.kueue.replayable(QueueUse.of(jobs), self._record.warn)
+            objects += self._objects.kueue.replayable(
+                QueueUse.of(jobs), self._record.warn, trace.manifest.epoch_unix_us
+            )
         columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
         tables["objects"] = table_of(OBJECTS, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}

@@ -133,6 +133,7 @@ class History:
         pod = self._find(manifest)
         if pod is None or pod.is_closed:
             return
+        pod.links = pod.links.completed(manifest)
         row, phase = pod.row, at(manifest, "status.phase")
         if row.start is None and (node := at(manifest, "spec.nodeName")):
             row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
@@ -162,6 +163,20 @@ class History:
         row.end, row.state = max(time, row.start or row.submit), "pending" if row.start is None else state
         pod.stopped = min(pod.stopped, row.end)
         pod.is_closed = row.start is None
+
+    # -- queues -----------------------------------------------------------------------------------------------
+
+    def update_queue(self, time: float, manifest: Manifest, *, is_creation: bool) -> None:
+        """Apply a state of a queue, or of another part of Kueue's configuration."""
+        queues = self.record.objects.kueue
+        queues.add(manifest)
+        created = seconds(at(manifest, "metadata.creationTimestamp"))
+        queues.lifetimes.create(dated(time, created) if is_creation else created, manifest)
+        queues.lifetimes.see(time, manifest)
+
+    def delete_queue(self, time: float, manifest: Manifest) -> None:
+        """Note that such an object is gone. Only its kind and name are read."""
+        self.record.objects.kueue.lifetimes.delete(time, manifest)
 
     # -- the trace --------------------------------------------------------------------------------------------
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from ksched.common import nouns
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.unmodelled import KUEUE_GROUP
+from ksched.traces.kubernetes.queue_lifetimes import LENDERS, QueueLifetimes, set_absences
 from ksched.traces.kubernetes.queue_structure import check_structure
 from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
 
@@ -48,6 +49,8 @@ class QueueUse(NamedTuple):
     """For each LocalQueue that a job names, as ``namespace/name``, whether any of its jobs has run."""
     handover_s: float = 0
     """The median time from the end of a pod to the start of a job that waited in its queue; 0 if it is unknown."""
+    first_submit: float = 0
+    """The Unix time at which the first job entered a queue."""
 
     @classmethod
     def of(cls, jobs: pd.DataFrame) -> QueueUse:
@@ -58,7 +61,8 @@ class QueueUse(NamedTuple):
         pods = queued.reindex(columns=["submit", "start", "end"]).astype(float)
         pods = pods.assign(job=queued["job"], queue=queued["tenant"] + "/" + queued["queue"])
         started = pods.dropna(subset="start")
-        return cls(dict.fromkeys(pods["queue"], False) | dict.fromkeys(started["queue"], True), _handover_s(started))
+        has_run = dict.fromkeys(pods["queue"], False) | dict.fromkeys(started["queue"], True)
+        return cls(has_run, _handover_s(started), pods["submit"].min())
 
 
 def _handover_s(pods: pd.DataFrame) -> float:
@@ -84,6 +88,7 @@ class QueueConfiguration:
         self._objects: defaultdict[str, dict[str, Json]] = defaultdict(dict)
         """By kind and name. The name of a LocalQueue includes its namespace."""
         self._changed: set[str] = set()
+        self.lifetimes = QueueLifetimes()
 
     def add(self, manifest: Mapping[str, Any]) -> None:
         """Add or replace an object. A queue is stopped only if it was in all its states."""
@@ -110,12 +115,13 @@ class QueueConfiguration:
         """List the objects of a kind, as they were recorded."""
         return list(self._objects.get(kind, {}).values())
 
-    def replayable(self, use: QueueUse, warn: _Warn) -> list[Json]:
+    def replayable(self, use: QueueUse, warn: _Warn, epoch_unix_us: int | None = None) -> list[Json]:
         """List the objects for a trace; none if they would limit no job.
 
         Args:
             use: What the jobs show.
             warn: Receives what is missing, has changed or is not modelled.
+            epoch_unix_us: The zero of the trace's clock.
         """
         used = use.has_run
         objects = _Objects(deepcopy(self._objects), warn)
@@ -128,6 +134,7 @@ class QueueConfiguration:
         objects.warn("missing-kind", text, unknown, _HINT)
         text = "Kueue's configuration changed during the history, but its last state applies throughout"
         objects.warn("changed-quota", text, self._changed)
+        objects.note_absences(self.lifetimes, use.first_submit, (epoch_unix_us or 0) / 1e6)
         objects.drop_unmodelled()
         objects.flatten_cohorts()
         objects.add_missing_flavors()
@@ -168,6 +175,16 @@ class _Objects:
     def _put(self, kind: str, name: str, spec: Json) -> None:
         self._objects[kind][name] = _blank(kind, name) | {"spec": spec}
 
+    def note_absences(self, lifetimes: QueueLifetimes, since: float, zero: float) -> None:
+        absent = []
+        for kind in LENDERS:
+            for name, lender in self._objects[kind].items():
+                if times := lifetimes.absences(kind, name, since):
+                    set_absences(lender, (time - zero for time in times))
+                    absent.append(f"{kind} {name}")
+        text = "queues were created or deleted: they lend quota only while they exist, but always admit their own jobs"
+        self.warn("changed-quota", text, absent)
+
     def drop_unmodelled(self) -> None:
         for field, text in _UNMODELLED.items():
             users = []
@@ -190,6 +207,7 @@ class _Objects:
             if _flavors(cohort):
                 spec = {"cohortName": name, "resourceGroups": cohort["spec"]["resourceGroups"]}
                 self._put("ClusterQueue", f"ksched-cohort-{name}", spec)
+                self._queues[f"ksched-cohort-{name}"]["metadata"] |= picked(cohort["metadata"], ["annotations"])
         for queue in self._queues.values():
             spec = queue["spec"]
             for _ in parents:  # the api-server accepts a cycle
@@ -213,7 +231,7 @@ class _Objects:
 
     def note_handover(self, seconds: float) -> None:
         for queue in self._queues.values():
-            queue["metadata"]["annotations"] = {HANDOVER: str(seconds)}
+            queue["metadata"].setdefault("annotations", {})[HANDOVER] = str(seconds)
 
     def listed(self) -> list[Json]:
         return [self._objects[kind][name] for kind in sorted(self._objects) for name in sorted(self._objects[kind])]

@@ -7,6 +7,7 @@ from typing import Any
 
 from ksched.errors import InputError
 from ksched.objects import Quantity
+from ksched.traces.kubernetes.reduction import picked
 
 _QUOTA = {"name": str, "nominalQuota": Quantity, "borrowingLimit": Quantity, "lendingLimit": Quantity}
 _SPEC = {
@@ -16,22 +17,24 @@ _SPEC = {
     **dict.fromkeys(("fairSharing", "flavorFungibility", "nodeLabels", "preemption"), dict),
 }
 """The fields of all kinds, as no two give one name different types. The plugin Kueue checks the values."""
+_REQUIRED = ("flavors", "resources", "name", "nominalQuota")
 _TYPE_NAMES: dict[type, str] = {dict: "a map", list: "a list", str: "a string"}
 
 
 def check_structure(manifest: Mapping[str, Any], title: str) -> None:
-    """Raise InputError if a field of an object's spec has the wrong type. ``title`` names the object."""
+    """Raise InputError if a field of an object's spec is missing or invalid. ``title`` names the object."""
     if problem := next(_problems(manifest.get("spec"), _SPEC, "spec"), None):
         raise InputError(f"{title} is malformed: {problem}", hint="correct this object, or remove it from the input")
 
 
 def _problems(value: Any, expected: Any, path: str) -> Iterator[str]:
-    """Compare a value with a type, a dict of optional fields, or a list of one such item."""
+    """Compare a value with a type, a dict of fields, or a list of one such item."""
     if value is None and not path.endswith("]"):
         return
     if expected is Quantity:
         try:
-            Quantity.parse(str(value))
+            if Quantity.parse(str(value)).milli_value() < 0:
+                yield f"{path} must not be negative"
         except ValueError:
             yield f"{path} must be a quantity such as 8 or 16Gi"
         return
@@ -40,6 +43,8 @@ def _problems(value: Any, expected: Any, path: str) -> Iterator[str]:
         yield f"{path} must be {_TYPE_NAMES[expected_type]}"
     elif isinstance(expected, dict):
         for name, field in expected.items():
+            if name in _REQUIRED and value.get(name) in (None, []):
+                yield f"{path} needs {name}; it has {', '.join(map(str, picked(value, value))) or 'no fields'}"
             yield from _problems(value.get(name), field, f"{path}.{name}")
     elif isinstance(expected, list):
         for index, item in enumerate(value):

@@ -21,6 +21,7 @@ from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
+from ksched.traces.kubernetes.queue_lifetimes import move_absences
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, GroupKind
 from ksched.traces.kubernetes.reduction import at
 from ksched.traces.specs import object_name, shapes_of
@@ -103,12 +104,17 @@ def recorded_autoscalers(trace: Trace) -> list[HorizontalPodAutoscaler]:
 
 
 def recorded_queues(trace: Trace) -> list[dict[str, Any]]:
-    """List the manifests of Kueue's configuration. Of two with one name, as after a merge, the later one counts."""
+    """List the manifests of Kueue's configuration, on the clock of a replay.
+
+    Of two with one name, as after a merge, the later one counts.
+    """
     by_name = {
         (manifest["kind"], at(manifest, "metadata.namespace"), at(manifest, "metadata.name")): manifest
         for manifest, _ in _manifests(trace)
         if GroupKind.of(manifest) in KUEUE_CONFIGURATION
     }
+    for manifest in by_name.values():
+        move_absences(manifest, lambda time: time - first_submission(trace))
     return list(by_name.values())
 
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from ksched.objects.core.volume_claims import BIND_COMPLETED
 from ksched.objects.job_identity import POD_GROUP_LABEL
+from ksched.objects.kueue_labels import POD_GROUP_NAME
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
 from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS, allowed
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
@@ -99,7 +100,7 @@ def reduced_metadata(pod: Mapping[str, Any]) -> Json:
     """Return the value of the column ``metadata`` for a pod."""
     meta = pod.get("metadata") or {}
     labels = {key: value for key, value in (meta.get("labels") or {}).items() if key != POD_GROUP_LABEL}
-    annotations = picked(meta.get("annotations"), DISRUPTION_ANNOTATIONS)
+    annotations = picked(meta.get("annotations"), (*DISRUPTION_ANNOTATIONS, POD_GROUP_NAME))
     found = {"namespace": namespace_of(pod), "labels": labels, "annotations": annotations, "owner": controller_of(pod)}
     return picked(found, found)
 

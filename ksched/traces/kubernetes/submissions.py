@@ -22,7 +22,7 @@ from ksched.objects.wellknown import GANG, GANG_MIN, JOB_ANNOTATION, WORKLOAD_AN
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.cluster_record import seconds
 from ksched.traces.kubernetes.queueing_kinds import JOB, KUEUE_WORKLOAD, GroupKind
-from ksched.traces.kubernetes.reduction import Json, at, canonical, namespace_of
+from ksched.traces.kubernetes.reduction import Json, at, canonical, namespace_of, picked
 from ksched.traces.kubernetes.states import RESOLUTION_S, dated, true_conditions
 
 Manifest = Mapping[str, Any]
@@ -30,6 +30,7 @@ _WORKLOAD_NAMES = (POD_GROUP_NAME, "kueue.x-k8s.io/prebuilt-workload-name", "kue
 """The labels and annotations that name a Kueue Workload. That of a pod group has the name of the group."""
 _GROUP_NAMES = (GANG, POD_GROUP_LABEL, "scheduling.k8s.io/group-name", "pod-group-name")
 """Those that name a gang, for ksched, the coscheduling plugin, Volcano and KAI."""
+_LATE_LINKS = (*_WORKLOAD_NAMES, *_GROUP_NAMES, GANG_MIN, POD_GROUP_TOTAL)
 _WAITING_PHASES = (None, "", "Pending", "Inqueue")
 _CREATED = attrgetter("created")
 
@@ -88,6 +89,23 @@ class Links(NamedTuple):
             job=_first(texts, (JOB_ANNOTATION, WORKLOAD_ANNOTATION)),
             quorum=int(quorum) if quorum.isdecimal() else None,
         )
+
+    def completed(self, pod: Manifest) -> Links:
+        """Add what a later state of a pod names. Kueue names the groups of StatefulSets' pods after their creation."""
+        if not group_metadata(pod):
+            return self
+        later = Links.of(pod)
+        return self._replace(
+            workload=self.workload or later.workload,
+            group=self.group or later.group,
+            quorum=self.quorum or later.quorum,
+        )
+
+
+def group_metadata(pod: Manifest) -> Json:
+    """Return the labels and annotations that put a pod into a Workload or gang."""
+    metadata = {field: picked(at(pod, f"metadata.{field}"), _LATE_LINKS) for field in ("labels", "annotations")}
+    return picked(metadata, metadata)
 
 
 def _first(texts: Mapping[str, Any], keys: Sequence[str]) -> str | None:
@@ -204,7 +222,7 @@ class Submissions:
             or self._owned(KUEUE_WORKLOAD.kind, namespace, owners, time)
             or self._of_unrecorded_owner(namespace, owners, time)
         )
-        # KAI names the group in a pod only after the pod's creation.
+        # Recordings of 0.6.0 lack the name that KAI adds to a pod after its creation.
         group = self._named("PodGroup", namespace, links.group, time) or self._owned(
             "PodGroup", namespace, owners, time
         )

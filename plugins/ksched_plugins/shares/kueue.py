@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import nullcontext
 from itertools import chain
 
@@ -20,6 +21,7 @@ from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
 from ksched_plugins.shares.kueue_topology import TopologyAssignments
+from ksched_plugins.shares.lenders import Lenders
 from ksched_plugins.shares.quota import PodSet, Workload
 
 _OWNER_PATIENCE_S = 5
@@ -55,6 +57,7 @@ class Kueue:
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
         self._handover = Handover(args.handover_seconds)
+        self._lenders = Lenders(objects.absences, self._queues)
         self._jobs: dict[str, KueueJob] = {}
         """By the name of the workload."""
         self._awaits_topology = objects.has_topology
@@ -94,6 +97,10 @@ class Kueue:
         if self._awaits_topology:
             self._topology = self._admission.topology = TopologyAssignments.of(plan, self._jobs, self._queues.values())
             self._awaits_topology, self._submissions.uses_topology = False, self._topology is not None
+        if self._lenders.advance(plan.now_s):
+            self._retry_all()
+        plan.wake_at(self._lenders.next_change_s)
+        self._replace_lost(jobs)
         self._release(jobs)
         rows = jobs.changed.tolist() + self._follow_owners(plan, jobs)
         if self._undecided:
@@ -136,12 +143,33 @@ class Kueue:
 
     # -- workloads ------------------------------------------------------------------------------------------
 
+    def _keeps_quota(self, uid: str) -> bool:
+        """Return whether a pod was lost, and its workload holds its quota for the replacement."""
+        job = self._job_of.get(uid)
+        return job is not None and job.has_quota and self._submissions.will_be_replaced(job.key, uid)
+
+    def _replace_lost(self, jobs: JobTable) -> None:
+        """Give the quota of lost pods to their replacements. A pod on a dead node may not be gone by then."""
+        for row in jobs.changed.tolist():
+            for pod in jobs.members(row):
+                for uid in filter(self._keeps_quota, self._submissions.predecessors(pod)):
+                    if pod.uid in self._job_of:
+                        self._leave(self._job_of[uid], uid)
+                    else:
+                        self._replace(uid, pod, jobs.id.item(row))
+
+    def _replace(self, uid: str, replacement: PodView, row_id: int) -> None:
+        job = self._job_of[uid]
+        job.pod_sets[replacement.uid] = job.pod_sets.pop(uid)
+        self._track(job, replacement, row_id)
+        self._untrack(job, uid)
+
     def _release(self, jobs: JobTable) -> None:
-        """Release the quota of pods that are gone. A job that migrates keeps its quota."""
+        """Release the quota of pods that are gone. A job that migrates or replaces them keeps its quota."""
         ids = {self._job_of[uid].pods[uid] for uid in self._gone}
         rows = dict.fromkeys(jobs.changed.tolist() + (jobs.rows_of(sorted(ids)).tolist() if ids else []))
         awaited = {uid for row in rows if jobs.running[row] for uid in self._pass_on(jobs, row)}
-        for uid in [uid for uid in self._gone if uid not in awaited]:
+        for uid in [uid for uid in self._gone if uid not in awaited and not self._keeps_quota(uid)]:
             job = self._job_of[uid]
             if job.has_quota and self._handover.delays_release(uid, job.queue, self._now_s):
                 continue
@@ -151,6 +179,11 @@ class Kueue:
         for name in self._handover.due_retries(self._now_s):
             self._admission.released(self._queues[name])
             self._changed = True
+
+    def _retry_all(self) -> None:
+        self._changed = True
+        for queue in self._queues.values():
+            self._admission.released(queue)
 
     def _retry_after(self, job: KueueJob) -> None:
         """Retry the workloads that could use the quota that a job has released. A preemptor waits for no batch."""
@@ -172,10 +205,7 @@ class Kueue:
             requests = self._submissions.pod_set(pod, self._job_of[stopped[0]].queue).requests
             old = min(stopped, key=lambda uid: self._job_of[uid].pod_sets[uid].requests != requests)
             stopped.remove(old)
-            job = self._job_of[old]
-            job.pod_sets[pod.uid] = job.pod_sets.pop(old)
-            self._track(job, pod, row_id)
-            self._untrack(job, old)
+            self._replace(old, pod, row_id)
         return stopped
 
     def _follow_owners(self, plan: JobPlan, jobs: JobTable) -> list[int]:
@@ -217,17 +247,23 @@ class Kueue:
         """Let the pods of a row wait for quota if they have a quorum. Those of a preempted workload wait again."""
         pods = jobs.members(row)
         has_quorum = len(pods) >= jobs.min_size[row]
+        stays = has_quorum or jobs.running[row] or jobs.stalled[row] or self._awaits_replacements(pods)
         for pod in pods:
             job = self._job_of.get(pod.uid)
             if job is not None and job.owner is not None and job.workload.evicted and pod.spec.node_name:
                 continue  # it holds its quota until it is gone
-            if job is not None and (job.workload.evicted or not (has_quorum or jobs.running[row] or jobs.stalled[row])):
+            if job is not None and (job.workload.evicted or not stays):
                 self._leave(job, pod.uid)
             if not has_quorum or pod.uid in self._job_of or pod.spec.node_name or self._awaits_owner(jobs, row, pod):
                 continue
             submission = self._submissions.of(pod)
             if submission is not None and submission.problem is None:
                 self._join(pod, jobs.id.item(row), submission)
+
+    def _awaits_replacements(self, pods: Sequence[PodView]) -> bool:
+        """Return whether the workload of some pods holds quota for others that were lost."""
+        own = {self._job_of[pod.uid] for pod in pods if pod.uid in self._job_of}
+        return any(self._keeps_quota(uid) for job in own for uid in job.pods)
 
     def _awaits_owner(self, jobs: JobTable, row: int, pod: PodView) -> bool:
         return self._submissions.unknown_owner(pod) is not None and self._now_s < _end_of_patience(jobs, row)
@@ -328,7 +364,7 @@ class Kueue:
             self._submissions.set_suspended(job.owner, True)
         else:
             plan.suspend(job.rows(jobs), reason, preemptor=preemptor)
-            for uid in [uid for uid in job.pods if uid in self._gone]:  # it was migrating
+            for uid in [uid for uid in job.pods if uid in self._gone]:  # it was migrating, or had lost them
                 self._leave(job, uid)
 
     def _follow_nodes(self, plan: JobPlan, jobs: JobTable, rows: list[int]) -> list[int]:
@@ -346,9 +382,7 @@ class Kueue:
                     self._submit(jobs, row)
                 changed += own
         if self._topology.has_more_capacity():
-            self._changed = True
-            for queue in self._queues.values():
-                self._admission.released(queue)
+            self._retry_all()
         return changed
 
     def _admit(self, plan: JobPlan, jobs: JobTable) -> list[int]:

@@ -11,6 +11,7 @@ from pydantic import ConfigDict, Field
 from ksched.documents import Document, KeyPath, each_document, validated
 from ksched.errors import InputError, nearest
 from ksched.objects import Taint, Toleration, find_untolerated
+from ksched.objects.kueue_labels import absences_of
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
@@ -60,6 +61,7 @@ class _Metadata(PluginArgs):
 
     name: str = Field(min_length=1)
     namespace: str = DEFAULT_NAMESPACE
+    annotations: dict[str, Any] = Field(default_factory=dict)
 
 
 class _Manifest(PluginArgs):
@@ -88,6 +90,8 @@ class KueueObjects:
         """By namespace and name."""
         self.cohorts: dict[str, CohortSpec] = {}
         self.priorities: dict[str, int] = {}
+        self.absences: dict[tuple[str, str], list[float]] = {}
+        """By kind and name."""
         self._flavors: dict[str, tuple[Document, KeyPath, Mapping[str, Any]]] = {}
         self._places: dict[tuple[str, str], str | None] = {("ClusterQueue", name): None for name in args.cluster_queues}
         for document in _documents(args):
@@ -123,6 +127,7 @@ class KueueObjects:
         if key in self._places:
             raise InputError(f"{kind} {key[1]} is defined twice", where=document.place(path))
         self._places[key] = document.place(path)
+        self.absences[key] = absences_of(manifest.metadata.annotations)
         if isinstance(manifest, _PriorityClass):
             self.priorities[name] = manifest.value
         elif kind == "ClusterQueue":

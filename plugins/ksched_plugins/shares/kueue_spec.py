@@ -58,6 +58,13 @@ class ResourceQuota(PluginArgs):
     borrowing_limit: Amount | None = Field(None, description="how much it may borrow at most; null: what there is")
     lending_limit: Amount | None = Field(None, description="how much it lends at most; null: all it does not use")
 
+    @field_validator("nominal_quota", "borrowing_limit", "lending_limit")
+    @classmethod
+    def _is_not_negative(cls, amount: Amount | None) -> Amount | None:
+        if amount is not None and Quantity.parse(amount).milli_value() < 0:
+            raise ValueError("a quota cannot be negative: write 0 or more")
+        return amount
+
 
 class FlavorQuotas(PluginArgs):
     """The quotas of one flavor."""

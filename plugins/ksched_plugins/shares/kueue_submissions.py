@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ksched.framework.workloads import Workloads
@@ -11,7 +11,6 @@ from ksched.objects import PODS, Deployment, Job, KubeObject, Namespace, Replica
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kueue_labels import (
     MANAGED,
-    POD_GROUP_NAME,
     POD_GROUP_TOTAL,
     POD_SET,
     PRIORITY_CLASS,
@@ -20,6 +19,7 @@ from ksched.objects.kueue_labels import (
     WORKLOAD_PRIORITY,
     owner_key,
     owners_of,
+    pod_group_name,
 )
 from ksched.objects.machinery.meta import LabelSelector, condition_of
 from ksched.objects.machinery.selectors import LabelSelectorMatcher
@@ -37,6 +37,8 @@ Key = tuple[str, str]
 
 _DEFAULT_QUEUE = "default"
 """A LocalQueue of this name receives the workloads of its namespace that name none."""
+_SINGLE_POD = "pod/"
+"""The beginning of the name of a workload that ends with its only pod."""
 _UNMODELLED = ("job-min-parallelism", "elastic-job", "max-exec-time-seconds", "prebuilt-workload-name")
 """Beginnings of the names of Kueue's labels and annotations that have no effect here."""
 
@@ -115,6 +117,16 @@ class Submissions:
         if self._workloads is not None:
             self._workloads.set_suspended(job, suspended)
 
+    def will_be_replaced(self, key: Key, uid: str) -> bool:
+        """Return whether a workload of a trace has lost this pod, and will get another in its place."""
+        if self._workloads is None or key[1].startswith(_SINGLE_POD):
+            return False
+        return self._workloads.will_be_replaced(uid)
+
+    def predecessors(self, pod: PodView) -> Sequence[str]:
+        """List the uids of the lost pods that a pod replaces."""
+        return () if self._workloads is None else self._workloads.predecessors(pod.uid)
+
     def unknown_owner(self, pod: PodView) -> str | None:
         """Return the name of an owner that may put the pod into a queue, if it has not been seen yet."""
         if self._workloads is None or WORKLOAD_ANNOTATION in pod.annotations or owner_of(pod, None):
@@ -186,14 +198,16 @@ class Submissions:
             if not size_of(source):
                 return Submission(_key_of(source), None, priority, f"{source.KIND} {source.name} needs no more pods")
             return Submission(_key_of(source), queue, priority, problem, source)
-        if group := pod.labels.get(POD_GROUP_NAME):
+        if group := pod_group_name(pod.labels, pod.annotations):
             total = pod.annotations.get(POD_GROUP_TOTAL, "")
             if not total.isdecimal() and WORKLOAD_ANNOTATION not in pod.annotations:
                 problem = problem or f"the pod group {group} needs a number in the annotation {POD_GROUP_TOTAL}"
             key = (namespace, f"group/{group}")
             return Submission(key, queue, priority, problem, None, int(total) if total.isdecimal() else 1)
         is_whole = pod.gang is not None or (WORKLOAD_ANNOTATION in pod.annotations and MANAGED not in pod.labels)
-        return Submission((pod.namespace, pod.job if is_whole else f"pod/{pod.name}"), queue, priority, problem)
+        return Submission(
+            (pod.namespace, pod.job if is_whole else f"{_SINGLE_POD}{pod.name}"), queue, priority, problem
+        )
 
     def _resolve(self, namespace: str, name: str) -> tuple[ClusterQueue | None, str | None]:
         """Return the ClusterQueue of a LocalQueue, and why it cannot be used."""

@@ -134,6 +134,12 @@ def test_a_pod_group_waits_for_all_its_pods(tmp_path):
     assert Played(tmp_path, *queues(2), first, {"at": "3m"}, second).starts() == [3, 3]
 
 
+def test_a_pod_group_may_be_named_in_an_annotation(tmp_path):
+    group = {"kueue.x-k8s.io/pod-group-name": "g", "kueue.x-k8s.io/pod-group-total-count": "2"}
+    first, second = (pod(name, {QUEUE: "q"}, annotations=group) for name in "ab")
+    assert Played(tmp_path, *queues(2), first, {"at": "3m"}, second).starts() == [3, 3]
+
+
 def test_the_default_local_queue_receives_workloads_without_a_label(tmp_path):
     assert Played(tmp_path, *queues(2, "default"), job("a", 2, {}), job("b", 2, {})).starts() == [0, 0, 2, 2]
 

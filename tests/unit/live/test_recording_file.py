@@ -66,6 +66,15 @@ def test_a_pod_gets_a_line_when_it_is_disrupted(path):
     assert second["status"] == {"conditions": conditions}
 
 
+@pytest.mark.parametrize("field", ["labels", "annotations"])
+def test_a_pod_gets_a_line_when_its_group_is_named(path, field):
+    group = {"kueue.x-k8s.io/pod-group-name": "g", "kueue.x-k8s.io/prebuilt-workload-name": "g"}
+    pod = manifest("v1", "Pod", TEMPLATE["spec"])
+    named = pod | {"metadata": META | {field: group | {"other": "x"}}}
+    _, second = written(path, pod, named, named)
+    assert second["metadata"][field] == group
+
+
 def test_the_jobs_of_an_earlier_release_are_listed_and_written_again(path):
     header = {"format": "ksched.dev/recording/v1", "type": "HEADER", "time": 1}
     old = {"apiVersion": "batch/v1", "kind": "Job", "metadata": META}

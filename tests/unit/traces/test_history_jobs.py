@@ -292,3 +292,15 @@ def test_the_steps_of_a_workflow_arrive_when_they_did(convert):
 def test_a_malformed_workload_is_named(convert, count):
     with pytest.raises(InputError, match=r"audit.log:2: .*Workload ml/w10 is malformed"):
         convert(event(10, "create", workload(None, 10, count)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("field", "has_response"), [("labels", True), ("annotations", True), ("annotations", False)])
+def test_a_group_may_be_named_after_its_pods_were_created(convert, field, has_response):
+    events = [event(10, "create", workload(None, 10, 1, 1))]
+    for name in ("serve", "serve-0"):
+        plain = worker(f"{name}-0", 20, made("apps/v1", "StatefulSet", name, 10), restartPolicy="Always")
+        patch = {"metadata": {field: {"kueue.x-k8s.io/pod-group-name": "w10"}}}
+        patched = plain | {"metadata": plain["metadata"] | patch["metadata"]}
+        events += [*started(20, plain), event(21, "patch", patched, request=None if has_response else patch)]
+    assert jobs_of(convert(*events)) == [("ml/w10", 10, "team", 2, 2)]
