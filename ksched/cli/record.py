@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from ksched.cli.snapshot import Context, Kubeconfig
+from ksched.cli.snapshot import Context, KeepAnnotation, Kubeconfig
 from ksched.errors import InputError
 
 
@@ -23,6 +23,7 @@ def record(
     ] = None,
     context: Context = None,
     kubeconfig: Kubeconfig = None,
+    keep_annotation: KeepAnnotation = None,
 ) -> None:
     """Record a cluster's jobs, pods, nodes and queues over time, for ksched traces convert recording.
 
@@ -41,7 +42,7 @@ def record(
     if str(output) == "-":
         raise InputError("a recording needs a file, to be continued after an interruption", where="--output")
     command = get_command(context, kubeconfig, where="ksched record", hint="install it, or record where it is")
-    recorder = Recorder(command, output, lambda message: typer.echo(message, err=True))
+    recorder = Recorder(command, output, lambda message: typer.echo(message, err=True), keep_annotation or ())
     verb = "recording to" if recorder.file.interrupted is None else "continuing"
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import tempfile
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from ksched.cli.options import DataFolder, ProfileOption
-from ksched.cli.scheduler import not_installed
+from ksched.cli.scheduler import not_installed, warn
 from ksched.common.sockets import listen
 from ksched.errors import InputError
 
@@ -50,6 +51,7 @@ def serve(
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
+    from ksched.cluster.missing_input import warning_after_decisions
     from ksched.experiments.given_policy import given_policy
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
@@ -77,7 +79,9 @@ def serve(
     url = f"{'http' if http else 'https'}://{address}:{listening.getsockname()[1]}"
     write_kubeconfig(kubeconfig, url, certificate, token)
     typer.echo(f"serving {url}\nexport KUBECONFIG={kubeconfig.resolve()}")
-    with tempfile.TemporaryDirectory(prefix="ksched-") as folder:
+    with tempfile.TemporaryDirectory(prefix="ksched-") as folder, ExitStack() as stack:
+        if controllers == "all":
+            stack.enter_context(warning_after_decisions(cluster.scheduler, warn))
         app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)
         uvicorn.Server(server_config(app, certificate, Path(folder))).run(sockets=[listening])
 

@@ -21,6 +21,24 @@ Context = Annotated[str | None, typer.Option(metavar="NAME", help="The context o
 Kubeconfig = Annotated[Path | None, typer.Option(metavar="FILE", help="The kubeconfig file.")]
 
 
+def _annotation_keys(keys: list[str] | None) -> list[str] | None:
+    from ksched.objects.validation.names import qualified_name
+
+    for key in keys or ():
+        if qualified_name(key.lower()):
+            hint = "give one whole key, such as example.org/tier, and repeat the option for more"
+            raise InputError(f"{key!r} is not the key of an annotation", where="--keep-annotation", hint=hint)
+    return keys
+
+
+KeepAnnotation = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="KEY", callback=_annotation_keys, help="Also keep this annotation of pods and nodes; repeatable."
+    ),
+]
+
+
 def snapshot(
     output: Annotated[
         Path, typer.Option("-o", "--output", metavar="FILE", help="Output file; - is standard output.")
@@ -30,6 +48,7 @@ def snapshot(
     full: Annotated[
         bool, typer.Option("--full", help="Keep every field, including those that may hold passwords.")
     ] = False,
+    keep_annotation: KeepAnnotation = None,
 ) -> None:
     """Export a cluster's scheduling state for ksched capacity, compare and explain -f.
 
@@ -38,12 +57,17 @@ def snapshot(
     from ksched.live.kubectl import get_command, other_kinds
     from ksched.objects.kinds import KINDS
     from ksched.objects.manifests import written_whole
+    from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
     from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 
+    if full and keep_annotation:
+        hint = "give --keep-annotation to ksched traces import, or leave out --full"
+        raise InputError("--full already keeps every annotation", where="--keep-annotation", hint=hint)
     hint = "install it, or run `kubectl get ... -A -o json` where it is: ksched explain -f reads that"
     command = get_command(context, kubeconfig, where="ksched snapshot", hint=hint)
     counts: Counter[str] = Counter()
-    with nullcontext(sys.stdout) if str(output) == "-" else written_whole(output) as file:
+    destination = nullcontext(sys.stdout) if str(output) == "-" else written_whole(output)
+    with destination as file, keeping_annotations(keep_annotation or ()):
         file.write('{"apiVersion": "v1", "kind": "List", "items": [')
         for item in _all_items(command, full=full):
             file.write(",\n" if counts else "\n")

@@ -13,6 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ksched.cli.options import Force, RawData, TraceName
+from ksched.cli.snapshot import KeepAnnotation
 from ksched.common.files import replacing
 from ksched.common.terminal import Console
 from ksched.errors import InputError
@@ -73,6 +74,7 @@ def import_trace(
         bool, typer.Option("--drop-faulty", help="Drop invalid rows, such as an end before the start.")
     ] = False,
     name: Annotated[str | None, typer.Option(help="Name of the trace; default: the file's.")] = None,
+    keep_annotation: KeepAnnotation = None,
     force: Force = False,
 ) -> None:
     """Import a table of jobs, the accounting data of a batch system, or a cluster dump, as a trace.
@@ -82,13 +84,21 @@ def import_trace(
     from ksched.cli.import_summary import print_summary
     from ksched.traces import from_jobs, write_trace
     from ksched.traces.known_files import dump_paths
+    from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
 
     if dump_paths(jobs):
         if any((nodes, column, unit, time_format, timezone, decimal, gangs, total, drop_faulty)) or preempt is not None:
             hint = "a job table is one file; to change a trace, use ksched traces edit"
-            raise InputError("a cluster dump takes only --output, --name and --force", where=str(jobs[0]), hint=hint)
-        _import_dump(jobs, output, name, force=force)
+            raise InputError(
+                "a cluster dump takes only --output, --name, --keep-annotation and --force",
+                where=str(jobs[0]),
+                hint=hint,
+            )
+        with keeping_annotations(keep_annotation or None):
+            _import_dump(jobs, output, name, force=force)
         return
+    if keep_annotation:
+        raise InputError("a job table has no annotations", where=str(jobs[0]), hint="leave out --keep-annotation")
     (table,) = jobs
     columns, node_columns = _pairs("--column", column)
     units, node_units = _pairs("--unit", unit)
@@ -466,17 +476,23 @@ def convert(
     initial: Annotated[
         Path | None, typer.Option(metavar="FILE", help="For audit-log: a snapshot with the objects older than the log.")
     ] = None,
+    keep_annotation: KeepAnnotation = None,
     force: Force = False,
 ) -> None:
     """Convert a public trace, or a cluster's snapshot, recording or audit log, into ksched's format."""
     from ksched.traces import write_trace
+    from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
+    from ksched.traces.kubernetes.recorded import is_cluster
     from ksched.traces.sources import read_format
 
     source, _, named = source.partition(":")
     pod_list = pod_list or named
     variant = f"{pod_list or 'default'}@{nodes}" if source == "openb" and "@" not in pod_list else pod_list
     with Console(stderr=True).status(f"reading {source}"):
-        trace = read_format(source, variant, data, initial)
+        with keeping_annotations(keep_annotation or None):
+            trace = read_format(source, variant, data, initial)
+        if keep_annotation and not is_cluster(trace):
+            raise InputError("this format has no annotations", where=source, hint="leave out --keep-annotation")
         manifest = write_trace(trace, output, force=force)
     print_import_notes(manifest)
     _print_written(output, trace, manifest)

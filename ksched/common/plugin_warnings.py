@@ -5,6 +5,7 @@ A command may learn of one mistake three times: from its check of the plugin, fr
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
@@ -39,6 +40,14 @@ def mark_printed(warning: str) -> None:
     """Record that a warning was printed, if it is about a plugin."""
     if _printed is not None and is_about_plugin(warning):
         _printed.add(warning.casefold())
+
+
+def print_new(warnings: Iterable[str], printed: set[str]) -> None:
+    """Print the warnings of a run that has no report, except those already ``printed``, and add them to these."""
+    for text in warnings:
+        if text not in printed:
+            printed.add(text)
+            sys.stderr.write(f"warning: {text}\n")
 
 
 def any_printed() -> bool:

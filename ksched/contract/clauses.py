@@ -125,7 +125,8 @@ class Subject:
         unknown = [
             one
             for one in noted.values()
-            if one.kind != "estimate" and one.name not in (known.resources if one.kind == "resource" else known.labels)
+            if one.kind in ("resource", "label", "usage")
+            and one.name not in (known.resources if one.kind == "resource" else known.labels)
         ]
         return {one: one.sentence(known) for one in unknown}
 

@@ -14,7 +14,8 @@ from ksched.framework.listers import Listers
 from ksched.framework.plugin_values import Scalar
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject
-from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables import NodeTable, NodeView, PodView, unknown_names
+from ksched.tables.unknown_names import note_optional, note_present
 from ksched.units import SECOND
 
 K = TypeVar("K", bound=KubeObject)
@@ -361,6 +362,30 @@ class NotedLabels(Mapping[str, str]):
         return len(self._labels)
 
 
+class _WatchedLabels(Mapping[str, str]):
+    """A view of labels that notes missing keys. A copy would read all labels, and add them to the signature."""
+
+    __slots__ = ("_labels",)
+
+    def __init__(self, labels: Mapping[str, str]) -> None:
+        self._labels = labels
+
+    def __getitem__(self, key: str) -> str:
+        try:
+            value = self._labels[key]
+        except KeyError:
+            note_optional("pod label", key)
+            raise
+        note_present("pod label", (key,))
+        return value
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._labels)
+
+    def __len__(self) -> int:
+        return len(self._labels)
+
+
 class NodeLocalPod(PodView):
     """A pod restricted to the fields covered by its signature.
 
@@ -374,12 +399,17 @@ class NodeLocalPod(PodView):
         self.gpu = pod.gpu
         self.plugin = plugin
         self._labels = labels
-        self._origins = pod.annotations
+        self._origins = pod.plain_annotations
         self.namespace = pod.namespace
 
     @property
     def labels(self) -> Mapping[str, str]:
         """The pod's labels; those that are read belong to the signature."""
+        return _WatchedLabels(self._labels) if unknown_names.watches_pods else self._labels
+
+    @property
+    def plain_labels(self) -> Mapping[str, str]:
+        """:attr:`labels` for optional keys."""
         return self._labels
 
     def _texts(self) -> Mapping[str, str]:
@@ -421,7 +451,7 @@ _refuse(
     (
         *("name", "uid", "key", "pod", "annotations", "workload", "index", "owner", "job", "device_indices"),
         *("label_key", "terminating", "deadline_s", "requested_run_s", "estimated_run_s", "gang", "gang_min"),
-        *("start_unit", "nominated_node", "node_name", "is_leaving"),
+        *("start_unit", "nominated_node", "node_name", "is_leaving", "plain_annotations", "model"),
     ),
     "its results are shared by all pods with the same signature",
 )

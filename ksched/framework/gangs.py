@@ -116,9 +116,9 @@ def tracked_gang(pod: Pod) -> str | None:
 
 
 def _key(pod: PodView) -> _Key:
-    return pod.namespace, pod.annotations.get(GANG) or pod.labels.get(POD_GROUP_LABEL) or None
+    return pod.namespace, pod.plain_annotations.get(GANG) or pod.plain_labels.get(POD_GROUP_LABEL) or None
 
 
 def _is_from_trace(pod: PodView) -> bool:
     """Return whether the pod is from a trace, where gang names are never reused."""
-    return WORKLOAD_ANNOTATION in pod.annotations
+    return WORKLOAD_ANNOTATION in pod.plain_annotations

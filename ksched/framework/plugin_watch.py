@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -14,6 +14,10 @@ from ksched.framework.mistakes import line_of, misspelt
 from ksched.framework.protocols import is_shipped
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
+from ksched.tables.unknown_names import UnknownNames
+
+if TYPE_CHECKING:
+    from ksched.framework.configure.profile import Profile
 
 
 class ScoreRange:
@@ -100,6 +104,13 @@ def watching_plugins(plugins: Iterable[Any] = ()) -> Iterator[PluginWatch]:
         yield _watch
     finally:
         _watch = outer
+
+
+def unknown_names_of(profiles: Iterable[Profile]) -> UnknownNames:
+    """Return the context that notes what the plugins of ``profiles`` read and the input may lack."""
+    plugins = [plugin for profile in profiles for plugin in profile.plugins()]
+    has_user_code = not all(is_shipped(plugin.cls) for plugin in plugins)
+    return UnknownNames((plugin.name for plugin in plugins), has_user_code=has_user_code)
 
 
 def final_score_method(plugin: Any) -> str | None:

@@ -632,9 +632,14 @@ def is_resource_filter(plugin: object) -> bool:
     return is_shipped(plugin) and hasattr(plugin, "required_resources")
 
 
+def declares(plugin: object, promise: str) -> bool:
+    """Return whether a plugin's own class sets a flag to true. A subclass may break a promise, so none is inherited."""
+    return promise in vars(type(plugin)) and bool(getattr(plugin, promise))
+
+
 def serves_only_gangs(plugin: object) -> bool:
     """Return whether a plugin's own class declares that its hooks do nothing for a pod that is in no gang."""
-    return "only_gangs" in vars(type(plugin))
+    return declares(plugin, "only_gangs")
 
 
 def has_method(plugin: object, method: str) -> bool:

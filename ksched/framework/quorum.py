@@ -28,7 +28,7 @@ def quorum(objects: Listers, pod: PodView) -> int:
 
 def coscheduling_group(objects: Listers, pod: PodView) -> CoschedulingGroup | None:
     """Return the PodGroup of scheduler-plugins that the pod's label names, if it exists."""
-    name = pod.labels.get(POD_GROUP_LABEL)
+    name = pod.plain_labels.get(POD_GROUP_LABEL)
     return objects.get(CoschedulingGroup, pod.namespace, name) if name else None
 
 

@@ -11,6 +11,7 @@ import gymnasium
 import numpy as np
 import numpy.typing as npt
 
+from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
 from ksched.experiments.file import FILE, load_experiment
@@ -114,7 +115,7 @@ class PausedRun:
 
     def advance(self, action: int) -> tuple[int, int]:
         """Apply an action, valid or not, and run to the next decision. Return the time and wait that passed (ns)."""
-        with ignoring_division_by_zero:
+        with ignoring_division_by_zero, self.simulation.unknown_names:
             self._act(action)
         now = self._kernel.now
         passed, self._since, self._waited = (now - self._since, self._waited), now, 0
@@ -166,6 +167,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}
         self._needs_full_model = False
+        self._warned: set[str] = set()
 
     def _set_shapes(self, **shapes: tuple[int, ...]) -> None:
         self._shapes = shapes
@@ -260,7 +262,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
             simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
-            self._run = run = self._paused(simulation)
+            with simulation.unknown_names:
+                self._run = run = self._paused(simulation)
             for action in self._taken:
                 run.advance(action)
         return run
@@ -288,6 +291,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         if over:
             reward += self._reward.at_end(Episode(self._spec, simulation, self._earned + reward, truncated))
             simulation.copy.print_warnings()
+            print_new(filter(is_about_plugin, simulation.missing_input()), self._warned)
             info["run_seed"] = self._spec.seed
         return state, reward, over and not truncated, truncated, info
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.scheduler.dispatch import Stepper
 from ksched.common.encoding import printable
+from ksched.common.plugin_warnings import print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
@@ -61,6 +62,7 @@ class RunSession:
         self._schedule_of = schedule_of
         """A run without decisions, whose bindings are checked instead."""
         self._notes = notes
+        self._warned: set[str] = set()
         self._recorded = recorded
         self._offset_ns = 0 if recorded is None else recorded.offset_us * 1000
         self._begin()
@@ -86,7 +88,7 @@ class RunSession:
         self._retries = self._simulation.retry_in_bulk()
         self._skip_failures_before(0)
         self._scheduler.on_decision.append(self._decided)
-        with self._simulation.copy.resumed():
+        with self._simulation.copy.resumed(), self._simulation.unknown_names:
             self._to_next_decision()
 
     def __repr__(self) -> str:
@@ -142,10 +144,11 @@ class RunSession:
         """
         self._held()
         position = self.position
-        with self._simulation.copy.resumed():
+        with self._simulation.copy.resumed(), self._simulation.unknown_names:
             self._stepper.decide()
             made = self.decision if self.position > position else None
             self._to_next_decision()  # which may pass a job policy's preemptions
+        print_new(self._simulation.missing_input(), self._warned)
         if self._over or position == 0:
             self._simulation.copy.print_warnings()
         assert self.decision is not None

@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote
 
 import numpy as np
@@ -31,6 +31,7 @@ from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.plugin_watch import unknown_names_of
 from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
@@ -40,6 +41,8 @@ from ksched.objects import Node, Pod
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.known_names import KnownNames
+from ksched.tables.unknown_names import UnknownNames
 
 MAX_PRIORITY = 10
 _MOMENT_S = 0.05
@@ -48,6 +51,7 @@ _NOBODY = ""
 _LEFT_OUT = Status.unschedulable("left out by PreFilter", resolvable=False)
 
 
+_Answer = TypeVar("_Answer")
 Nodes = Callable[[Iterable[Node]], Framework]
 """Returns a framework over the policy's nodes, given those in the request: none where it has names only."""
 
@@ -108,6 +112,7 @@ class Extender:
         self._nodes = nodes
         self._warn = RepeatFilter(warn)
         self._parser = Parser(self._warn)
+        self._unknown: UnknownNames | None = None
 
     @ignoring_division_by_zero
     def filter(self, args: Mapping[str, Any], only: str | None = None) -> dict[str, Any]:
@@ -118,7 +123,7 @@ class Extender:
         """
         given = _Args.of(args)
         try:
-            rejected = self._rejected(self._call(given)) if only in (None, given.scheduler_name) else {}
+            rejected = self._answer(given, self._rejected) if only in (None, given.scheduler_name) else {}
             if failure := next((status for status in rejected.values() if not status.rejected), None):
                 raise KschedError(f"{failure.plugin}: {', '.join(failure.reasons)}")
         except Exception as error:
@@ -150,7 +155,7 @@ class Extender:
         priorities = dict.fromkeys(given.names, 0)
         try:
             if only in (None, given.scheduler_name):
-                priorities |= self._priorities(self._call(given))
+                priorities |= self._answer(given, self._priorities)
         except Exception as error:
             self._warn(describe(error))
         return [{"Host": name, "Score": priority} for name, priority in priorities.items()]
@@ -163,7 +168,8 @@ class Extender:
         names = [call.framework.table.node_names[row] for row in scored.rows.tolist()]
         return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
 
-    def _call(self, args: _Args) -> _Call:
+    def _answer(self, args: _Args, evaluate: Callable[[_Call], _Answer]) -> _Answer:
+        """Evaluate a request, and warn of what the plugins read and the cluster lacks."""
         pod = self._parser.parse(Pod, args.pod)
         if pod is None or UNUSABLE in pod.metadata.annotations:
             raise KschedError("the pod cannot be parsed" if pod is None else pod.metadata.annotations[UNUSABLE])
@@ -171,7 +177,15 @@ class Extender:
         index = framework.table.index
         rows = np.array(sorted(index[name] for name in args.names if name in index), dtype=np.intp)
         view = PodView(pod)
-        return _Call(framework, framework.evaluation(view, framework.new_cycle(view)), args.names, rows)
+        if self._unknown is None:
+            self._unknown = unknown_names_of([framework.profile])
+        with self._unknown:
+            evaluation = framework.evaluation(view, framework.new_cycle(view))
+            answer = evaluate(_Call(framework, evaluation, args.names, rows))
+        running = (placed.pod.pod for _, placed in framework.table.pods())
+        for text in self._unknown.warnings(lambda: KnownNames(framework.table, [pod, *running])):
+            self._warn(text)
+        return answer
 
     def _rejected(self, call: _Call) -> dict[str, Status]:
         """Return the rejection reasons by node name."""

@@ -305,12 +305,15 @@ class Recorder:
         command: The words of ``kubectl get``.
         path: A new file, or a recording to continue.
         report: Receives messages about the connection and about kinds that cannot be read.
+        annotations: The annotations to keep in addition to the allow-list.
 
     Raises:
         InputError: Nodes or pods cannot be read, or the file cannot be continued.
     """
 
-    def __init__(self, command: list[str], path: Path, report: Callable[[str], None]) -> None:
+    def __init__(
+        self, command: list[str], path: Path, report: Callable[[str], None], annotations: Sequence[str] = ()
+    ) -> None:
         self._requests = _Requests(command)
         for kind in _REQUIRED:
             self._requests.get(kind.path(limit=1))
@@ -318,7 +321,7 @@ class Recorder:
         with suppress(_Failure):
             cluster = at(self._requests.get("/api/v1/namespaces/kube-system"), "metadata.uid")
         kinds = [*recorded_kinds(), *_queueing_kinds(self._requests, report)]
-        self.file = RecordingFile(path, cluster)
+        self.file = RecordingFile(path, cluster, annotations)
         self._watchers = [_Watcher(kind, self._requests, self.file, report) for kind in kinds]
         self._report = report
         self._failing: set[str] = set()

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections import Counter, defaultdict
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from ksched.errors import InputError
 from ksched.traces.formats.recording import VERSION, reading_line, recorded_lines
 from ksched.traces.kubernetes.allowed_fields import allowed
+from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
 from ksched.traces.kubernetes.inventory import is_needed
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
@@ -103,6 +104,7 @@ class RecordingFile:
     Args:
         path: A new file, or a recording to continue.
         cluster: What identifies the cluster, if that is known.
+        annotations: The annotations to keep in addition to the allow-list.
 
     Attributes:
         versions: By :func:`name_of` a kind, the resource version up to which the file is complete.
@@ -113,8 +115,9 @@ class RecordingFile:
         InputError: The file is something else, is in use, has another cluster, or cannot be written.
     """
 
-    def __init__(self, path: Path, cluster: str | None) -> None:
+    def __init__(self, path: Path, cluster: str | None, annotations: Sequence[str] = ()) -> None:
         self.path = path
+        self._annotations = annotations
         self.versions: dict[str, str] = {}
         self.interrupted: float | None = None
         self.counts: Counter[str] = Counter()
@@ -218,7 +221,8 @@ class RecordingFile:
                 self._vanish(kind, key, since)
                 known = None
             if kind in ("Pod", "Node") or group_kind in _QUEUEING or is_needed(manifest):
-                reduced = _reduced(manifest, is_first=known is None)
+                with keeping_annotations(self._annotations):
+                    reduced = _reduced(manifest, is_first=known is None)
                 if change == "DELETED" or _known(reduced) != known:
                     self._write({"type": change, "time": time.time(), "object": reduced, "versions": versions})
             self.versions |= versions

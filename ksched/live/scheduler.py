@@ -19,6 +19,7 @@ from typing import NamedTuple, cast
 from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
+from ksched.cluster.missing_input import warning_after_decisions
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
 from ksched.common.randomness import text_key
 from ksched.common.times import format_timestamp
@@ -197,7 +198,8 @@ class LiveScheduler:
         self._scheduler = scheduler = self._build(kernel, api)
         tasks.create_task(free_memory(_frameworks(scheduler)))
         try:
-            await kernel.run_forever()
+            with warning_after_decisions(scheduler, self._warn):
+                await kernel.run_forever()
         except Exception as error:
             place = traceback.extract_tb(error.__traceback__)[-1]
             self._warn(f"rebuilding the scheduler after {describe(error)} ({Path(place.filename).name}:{place.lineno})")

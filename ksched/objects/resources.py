@@ -216,6 +216,18 @@ def containers_limits(spec: PodSpec) -> dict[str, int]:
     return aggregate(spec, lambda container: _nano(container.resources.limits))
 
 
+def pod_limits(spec: PodSpec) -> dict[str, int]:
+    """Return the effective limits, in the units of requests (upstream: resourcehelper.PodLimits).
+
+    A container without a limit adds nothing, and the overhead counts only for resources that have a limit.
+    """
+    limits = containers_limits(spec)
+    if spec.resources is not None:
+        limits.update(_nano(spec.resources.limits))
+    add(limits, {name: value for name, value in _nano(spec.overhead).items() if limits.get(name)})
+    return _in_units(limits)
+
+
 def _initialisation(
     containers: Iterable[Container], of: Callable[[Container], Mapping[str, _Amount]]
 ) -> tuple[dict[str, _Amount], list[dict[str, _Amount]]]:

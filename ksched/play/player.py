@@ -6,9 +6,10 @@ import warnings
 from dataclasses import replace
 from functools import cache
 from itertools import count
-from typing import Any
+from typing import Any, cast
 
 from ksched.cluster.apiserver.client import PersistentClient
+from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
 from ksched.documents import validated
 from ksched.errors import InputError
@@ -16,7 +17,8 @@ from ksched.experiments.expand import Cell
 from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
 from ksched.framework.configure.private_copy import own_copy
-from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node
+from ksched.framework.plugin_watch import unknown_names_of
+from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node, Pod
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
@@ -35,6 +37,7 @@ from ksched.play.remarks import (
 )
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.tables.known_names import KnownNames
 from ksched.units import SECOND
 
 _REGISTRATION = 5 * SECOND
@@ -113,22 +116,26 @@ def _play(file: Play, cell: Cell) -> Record:
         on_request=lambda *request: record.requests.append(Request(*request)),
     )
     HistoryRecorder(cluster, record)
+    created: list[Pod] = []
+    cast("Informer[Pod]", cluster.scheduler.pods).add_handler(on_add=created.append)
     _await_registration(cluster)
     last_applied: dict[tuple[type[KubeObject], str], KubeObject] = {(type(node), node.key): node for node in nodes}
     overloads: list[str] = []
-    for step in others:
-        cluster.run(step.at_ns)
-        overloads += excess_loads(cluster, MEMORY)
-        _apply_step(cluster, step, last_applied)
-        overloads += excess_loads(cluster, MEMORY)
-        if step.at_ns:
-            record.marks.append((step.at_ns, step.title()))
-    cluster.run(file.span_ns)
+    with unknown_names_of(profiles) as unknown:
+        for step in others:
+            cluster.run(step.at_ns)
+            overloads += excess_loads(cluster, MEMORY)
+            _apply_step(cluster, step, last_applied)
+            overloads += excess_loads(cluster, MEMORY)
+            if step.at_ns:
+                record.marks.append((step.at_ns, step.title()))
+        cluster.run(file.span_ns)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
     of_features = (text for feature in cluster.features for text in feature.scenario_warnings())
     for warning in (
         *without_effect(options, record),
+        *unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created)),
         *of_features,
         *dict.fromkeys([*cluster.kubelets.warnings, *unbound_pods(cluster)]),
         *missing_configuration(applied),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -22,13 +22,15 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.metering import Meter
 from ksched.framework.plugin_values import PluginValues
-from ksched.framework.plugin_watch import watching_plugins
+from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
+from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
+from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, submitter_table
@@ -39,7 +41,7 @@ from ksched.runs.source import expected_pods, release_trace, setup_source, shape
 from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
-from ksched.tables import UnknownName, noting_unknown_names
+from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
 from ksched.traces.load import missing_requests
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -149,9 +151,9 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
             framework.verify_node_local()
         if not simulation.recorder.keeps_decisions:
             scheduler.omit_explanations()
-    with ignoring_division_by_zero, noting_unknown_names() as unknown, watching_plugins(simulation.plugins()) as watch:
+    with ignoring_division_by_zero, simulation.unknown_names, watching_plugins(simulation.plugins()) as watch:
         simulation.run()
-    warnings = simulation.warnings(unknown.values())
+    warnings = simulation.warnings()
     if not meters:
         warnings += slowness_warnings(simulation.cluster, simulation.pods, observer)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
@@ -197,6 +199,8 @@ class Simulation:
 
         expected = expected_pods(self._trace)
         frameworks = [framework for scheduler in cluster.schedulers for framework in scheduler.frameworks.values()]
+        self.unknown_names = unknown_names_of(setup.scheduler.profiles)
+        self._all_nodes = setup.nodes
         self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
         for scheduler in cluster.schedulers:
             scheduler.objects.plugin_values = self._plugin_values
@@ -268,12 +272,20 @@ class Simulation:
         """Run to completion."""
         self._driver.run()
 
-    def warnings(self, unknown: Iterable[UnknownName]) -> tuple[str, ...]:
-        """Return warnings about missing requests, names that no node has and trace data that is not replayed."""
-        table = self.scheduler.cache.table
-        known = {name for pod in expected_pods(self._trace) for name in pod.info.requests} | set(table.offered())
+    def missing_input(self) -> list[str]:
+        """Describe what plugins have read within ``unknown_names`` since the last call, and the input lacks."""
+        return self.unknown_names.warnings(self._known_names)
+
+    def _known_names(self) -> KnownNames:
+        known = trace_names(self._trace, self._mode, self.scheduler.cache.table)
+        if any(kind in ("label", "annotation") for kind, _ in self.unknown_names):
+            known.add_nodes(self._all_nodes())  # some may have left, or not have joined yet
         if not self._wants_estimates:  # that some pods have none is usual
-            known.add("estimated_run_s")
+            known.names["pod annotation"].add(ESTIMATED_RUN)
+        return known
+
+    def warnings(self) -> tuple[str, ...]:
+        """Return warnings about missing input and trace data that is not replayed."""
         return (
             *self.copy.warnings,
             *remarks(self._trace, self._mode),
@@ -283,7 +295,7 @@ class Simulation:
             *self.recorder.requests.warnings(),
             *self.cluster.kubelets.warnings,
             *(text for feature in self.cluster.features for text in feature.warnings(self.cluster.kernel.now)),
-            *(one.sentence(table) for one in unknown if one.kind in ("label", "usage") or one.name not in known),
+            *self.missing_input(),
         )
 
     def output(self, timing: Mapping[str, Any] | None = None, *, close: bool = False) -> RunOutput:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from ksched.errors import InputError
@@ -15,12 +16,12 @@ from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.framework.plugin_watch import watching_plugins
-from ksched.framework.protocols import is_shipped
+from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, OS_LABEL, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
+from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import rare_collections
 from ksched.sizing.budgets import is_ready
@@ -31,7 +32,7 @@ from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon
 from ksched.sizing.pool_plan import PoolPlan, PoolPlanner
 from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
 from ksched.sizing.targets import Point, Sample, Target
-from ksched.tables.unknown_names import UnknownName, noting_unknown_names
+from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.nodes import cluster_nodes
@@ -105,19 +106,23 @@ def size_pools(
             planner = _planner(cluster, policy, spec, seeds, survive, progress)
             profile = profile_of(spec)
             plugins = [plugin.cls for plugin in profile.plugins()]
-            with noting_unknown_names() as unknown, watching_plugins(plugins) as watch:
+            with unknown_names_of([profile]) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
             of_plugins += watch.warnings(len(cluster.present))
-            if not all(map(is_shipped, plugins)):
-                of_plugins += _unknown_name_warnings(cluster, profile, unknown.values())
+            of_plugins += unknown.warnings(partial(_known_names, trace, cluster, profile))
             trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
             pending = {sum(sizes): count for sizes, count in trials}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}
             points[policy] = {float(total): Point([target], one, (one,)) for total, one in samples.items()}
     present = {name: cluster.pool_of[name] for name in cluster.present}
     evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
-    warnings = (*of_plugins, *remarks(trace, "snapshot"), *_warnings(cluster, survive), *_drain_warnings(evicted))
+    warnings = (
+        *dict.fromkeys(of_plugins),
+        *remarks(trace, "snapshot"),
+        *_warnings(cluster, survive),
+        *_drain_warnings(evicted),
+    )
     pending_now = sum(replica.node is None for replica in cluster.replicas)
     unready_now = sum(not is_ready(replica.pod) for replica in cluster.replicas if replica.node is not None)
     facts = (answers, points, [target], "nodes", None, len(present), folder, trace.notes)
@@ -188,14 +193,12 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
         )
 
 
-def _unknown_name_warnings(cluster: SizedCluster, profile: Profile, names: Iterable[UnknownName]) -> Iterator[str]:
-    """Describe the names that plugins read in vain, unless only the nodes of some trial lacked them."""
+def _known_names(trace: Trace, cluster: SizedCluster, profile: Profile) -> KnownNames:
+    """Collect the names of the whole cluster, since a trial has only some of its nodes."""
     table = node_table(profile.features)
     for node in cluster.present.values():
         table.add_node(node)
-    known = {*table.offered(), *table.labels.keys()}
-    known.update(name for pod in cluster.expected for name in pod.info.requests)
-    return (name.sentence(table) for name in names if name.kind == "usage" or name.name not in known)
+    return trace_names(trace, "snapshot", table)
 
 
 def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:

@@ -402,7 +402,7 @@ class NodeTable:
                 self._usage.touch(row)
 
     def _devices_of(self, pod: PodView, request: GpuRequest, row: int | None) -> tuple[int, ...]:
-        named = pod.device_indices if GPU_INDEX_ANNOTATION in pod.annotations else ()
+        named = pod.device_indices if GPU_INDEX_ANNOTATION in pod.plain_annotations else ()
         return named if named or row is None else self.devices.fullest_fitting(row, request)
 
     def remove_pod(self, uid: str) -> PlacedPod:

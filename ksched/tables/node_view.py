@@ -14,6 +14,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, Node, Taint
+from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.devices import LARGEST, TOTAL, WHOLE, WHOLLY_FREE, DeviceColumns, DeviceState
@@ -31,7 +32,7 @@ from ksched.tables.node_table import (
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind
 from ksched.tables.pod_view import HostPort, PodView
-from ksched.tables.unknown_names import note
+from ksched.tables.unknown_names import note, watched_nodes
 from ksched.tables.volumes import VolumeColumns
 
 _NONZERO_RESOURCES = (CPU, MEMORY)
@@ -121,7 +122,8 @@ class NodeView:
         """The Node objects, for fields that have no column; slower than any column."""
         self.reads |= NODE | SPECIFIC
         nodes = self._table.nodes
-        return list(nodes) if self._rows is None else [nodes[row] for row in self.numbers]
+        selected = list(nodes) if self._rows is None else [nodes[row] for row in self.numbers]
+        return watched_nodes(selected) if unknown_names.watches_pods else selected
 
     def any_priority_below(self, priority: int) -> bool:
         """Return whether any pod in the cluster has a lower priority."""
@@ -143,6 +145,11 @@ class NodeView:
         """Return the value of label ``key``, U[n]; "" where the node has none."""
         self.reads |= NODE | SPECIFIC
         return self._table.labels[key].text(self._select)
+
+    def annotation(self, key: str) -> StrArray:
+        """Return the value of annotation ``key``, U[n]; "" where the node has none. Slower than :meth:`label`."""
+        note("annotation", key)
+        return np.array([node.metadata.annotations.get(key, "") for node in self.objects], dtype=np.str_)
 
     @property
     def label_keys(self) -> frozenset[str]:
@@ -233,6 +240,13 @@ class NodeView:
         self.reads |= USAGE | RESOURCES
         row = self._table.resources.get(resource)
         return self._unknown(resource) if row is None else self._table.requested[row][self._select]
+
+    def limits(self, resource: str) -> Int64Array:
+        """Return the sum of the limits of the pods on the node, int64[n]. Slower than :meth:`requested`."""
+        self.reads |= USAGE | COUNTED | SPECIFIC
+        table = self._table
+        on_nodes = (table.pods_on(table.node_names[row]) for row in self._numbers())
+        return np.array([sum(placed.pod.limit(resource) for placed in pods) for pods in on_nodes], dtype=np.int64)
 
     def free(self, resource: str) -> Int64Array:
         """Return allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""

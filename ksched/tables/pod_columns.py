@@ -65,6 +65,10 @@ class PodColumns:
             note("resource", resource)
         return asked
 
+    def limit(self, resource: str) -> Int64Array:
+        """Return effective limits, int64[n], in the units of :meth:`request`; 0 where absent."""
+        return self.column(f"limit {resource}", lambda pod: pod.limit(resource), np.int64)
+
     @property
     def gpu_milli(self) -> Int64Array:
         """Total requested milli-GPU, under any GPU resource name, int64[n]."""

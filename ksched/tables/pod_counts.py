@@ -337,7 +337,7 @@ class PodCounts:
         return [
             column
             for column in self._term_index[kind].candidates(pod.label_key)
-            if column.term.matches(pod.namespace, pod.labels, self._namespaces)
+            if column.term.matches(pod.namespace, pod.plain_labels, self._namespaces)
         ]
 
     def _count_term(self, kind: TermKind, term: AffinityTerm, weight: int, row: int, node_name: str, sign: int) -> None:

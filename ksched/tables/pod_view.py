@@ -25,7 +25,13 @@ from ksched.objects.core.volumes import Volume
 from ksched.objects.gpu import device_indices
 from ksched.objects.job_identity import gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.resources import held_nonzero_requests, held_nonzero_without_sidecars, is_sidecar, resized_requests
+from ksched.objects.resources import (
+    held_nonzero_requests,
+    held_nonzero_without_sidecars,
+    is_sidecar,
+    pod_limits,
+    resized_requests,
+)
 from ksched.objects.wellknown import (
     APP_LABEL,
     COMPLETION_INDEX,
@@ -41,7 +47,8 @@ from ksched.objects.wellknown import (
     USER_LABEL,
     WORKLOAD_ANNOTATION,
 )
-from ksched.tables.unknown_names import note
+from ksched.tables import unknown_names
+from ksched.tables.unknown_names import note, note_optional, note_present, watched
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
 _SPEC_CACHE_SIZE = 1 << 16
@@ -138,67 +145,87 @@ class PodView:
     @property
     def index(self) -> int:
         """The completion index, 0 where absent."""
-        return completion_index(self.annotations)
+        return completion_index(self.plain_annotations)
 
     @property
     def labels(self) -> Mapping[str, str]:
         """The pod's labels."""
+        labels = self.pod.metadata.labels
+        return watched("pod label", labels) if unknown_names.watches_pods else labels
+
+    @property
+    def plain_labels(self) -> Mapping[str, str]:
+        """:attr:`labels` for optional keys: reading one that no pod has gives no warning."""
         return self.pod.metadata.labels
 
     @property
     def label_key(self) -> tuple[tuple[str, str], ...]:
         """The labels as a sorted tuple: equal for pods that no label selector can distinguish."""
         if self._label_key is None:
-            self._label_key = tuple(sorted(self.labels.items()))
+            self._label_key = tuple(sorted(self.plain_labels.items()))
         return self._label_key
 
     @property
     def user(self) -> str | None:
         """The user who submitted the pod, None where unknown."""
-        return self._origin(USER_LABEL)
+        return self.origin(USER_LABEL, "user")
 
     @property
     def tenant(self) -> str | None:
         """The user's organisation or subscription, None where unknown."""
-        return self._origin(TENANT_LABEL)
+        return self.origin(TENANT_LABEL, "tenant")
 
     @property
     def queue(self) -> str | None:
         """The queue it was submitted to, None where unknown."""
-        return self._origin(QUEUE_LABEL)
+        return self.origin(QUEUE_LABEL, "queue")
 
     @property
     def app(self) -> str | None:
         """The application, which repeated submissions of one thing share; None where unknown."""
-        return self._origin(APP_LABEL)
+        return self.origin(APP_LABEL, "app")
 
     @property
     def model(self) -> str | None:
         """The program or network that it runs, None where unknown."""
-        return self.annotations.get(MODEL)
+        model = self.plain_annotations.get(MODEL)
+        if model is None and unknown_names.watches_pods:
+            note_optional("column", "model")
+        return model
 
-    def _origin(self, key: str) -> str | None:
-        value = self.labels.get(key)
-        return None if value is None else self._texts().get(key, value)
+    def origin(self, key: str, column: str | None = None) -> str | None:
+        """Return the full text of the label that holds a trace's ``column``; internal."""
+        value = self.plain_labels.get(key)
+        if value is not None:
+            return self._texts().get(key, value)
+        if unknown_names.watches_pods and column is not None:
+            note_optional("column", column)
+        return None
 
     def _texts(self) -> Mapping[str, str]:
         """Return the full values of the labels that had to be shortened or sanitized."""
-        return self.annotations
+        return self.plain_annotations
 
     @property
     def deadline_s(self) -> float | None:
         """The deadline in seconds on the clock of ``cycle.now`` (which is in ns); None if there is none."""
-        return _number(self.annotations.get(DEADLINE))
+        deadline = self.plain_annotations.get(DEADLINE)
+        if deadline is None and unknown_names.watches_pods:
+            note_optional("column", "deadline")
+        return _number(deadline)
 
     @property
     def requested_run_s(self) -> float | None:
         """The run time its user asked for, in seconds, None where unknown."""
-        return _number(self.annotations.get(REQUESTED_RUN))
+        requested = self.plain_annotations.get(REQUESTED_RUN)
+        if requested is None and unknown_names.watches_pods:
+            note_optional("column", "requested run time")
+        return _number(requested)
 
     @property
     def estimated_run_s(self) -> float | None:
         """The estimated run time in seconds, as configured by ``replay: {estimates: ...}``; None if unset."""
-        estimate = self.annotations.get(ESTIMATED_RUN)
+        estimate = self.plain_annotations.get(ESTIMATED_RUN)
         if estimate is None:
             note("estimate", "estimated_run_s")
         return _number(estimate)
@@ -223,7 +250,7 @@ class PodView:
     @property
     def gang_min(self) -> int:
         """The number of gang members that must start together; 1 without a gang."""
-        least = self.annotations.get(GANG_MIN)
+        least = self.plain_annotations.get(GANG_MIN)
         return int(least) if least and least.isdecimal() else 1
 
     @property
@@ -249,6 +276,12 @@ class PodView:
     @property
     def annotations(self) -> Mapping[str, str]:
         """The pod's annotations."""
+        annotations = self.pod.metadata.annotations
+        return watched("pod annotation", annotations) if unknown_names.watches_pods else annotations
+
+    @property
+    def plain_annotations(self) -> Mapping[str, str]:
+        """:attr:`annotations` for optional keys: reading one that no pod has gives no warning."""
         return self.pod.metadata.annotations
 
     @property
@@ -324,11 +357,28 @@ class PodView:
             return 0
         return amount
 
+    @property
+    def limits(self) -> Mapping[str, int]:
+        """Effective limit per resource, in the units of :attr:`requests`. A container without a limit adds nothing."""
+        spec = self.info.spec
+        limits = _limits.get(spec)
+        return _limits.put(spec, pod_limits(spec)) if limits is None else limits
+
+    def limit(self, resource: str) -> int:
+        """Return the effective limit of one resource, 0 where absent."""
+        amount = self.limits.get(resource)
+        if amount is None:
+            note("limit", resource)
+            return 0
+        note_present("limit", (resource,))
+        return amount
+
     def __repr__(self) -> str:
         return f"PodView({self.key})"
 
 
 _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
+_limits: IdentityCache[PodSpec, dict[str, int]] = IdentityCache(_SPEC_CACHE_SIZE)
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""
 _after_spec = attrgetter(*[field.name for field in fields(SpecInfo)[1:]])

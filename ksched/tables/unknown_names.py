@@ -1,29 +1,41 @@
-"""Names of resources and labels that a plugin read and that no node has, and estimates that no pod has.
+"""Report the resources, labels, annotations, columns and usage that a plugin reads and the input lacks.
 
-Such a read gives 0 or "" and is legal: a GPU policy may run on a cluster without GPUs. It may also be a typo. Inside
-:func:`noting_unknown_names` each unknown name is recorded with the location of its first read. Known names are ignored.
+Such a read gives 0, "" or None and is legal: a GPU policy may run on a cluster without GPUs. It may also be a typo, or
+the wrong trace for the policy. The views :func:`note` each name that may be missing, with the place of its first read.
+Afterwards :meth:`UnknownNames.warnings` drops the names that some node or pod of the input has.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
-from ksched.errors import nearest
-from ksched.objects.gpu import GPU_MILLI
+from ksched.common.plugin_warnings import about_plugin
+from ksched.objects import Node
 from ksched.objects.resources import CPU, MEMORY
+from ksched.tables.known_names import Kind, KnownNames
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
 
-Kind = Literal["resource", "label", "usage", "estimate"]
+WATCHED_MAPS = 20_000
+"""How many maps of labels or annotations a user's code gets as copies that note missing keys. It gets the originals
+from then on, so that a loop over all pods stays fast."""
 
-_TABLES = ("ksched.tables", "ksched.framework.jobs.table")
+_VIEWS = (
+    "ksched.tables",
+    "ksched.framework.jobs.table",
+    "ksched.framework.jobs.completed",
+    "ksched.framework.cycle",
+    "collections.abc",
+)
 """The modules between a plugin and :func:`note`."""
+_CORE = "ksched."
+_SHIPPED = (_CORE, "ksched_plugins.")
 _KUBERNETES = "ksched_plugins.kubernetes."
 """Its plugins read the labels that pods and volumes name, and those Kubernetes spreads pods over by default; and CPU
 and memory, whether a trace provides them or not."""
@@ -37,53 +49,182 @@ class UnknownName(NamedTuple):
     place: str
     """Function, file and line, as "MyPolicy.score, my_policy.py:12"."""
 
-    def sentence(self, table: NodeTable) -> str:
-        """Return the warning for the plugin's author, given the nodes of ``table``."""
-        if self.kind == "usage":
-            reason = (
-                "the metrics server reports only cpu and memory" if table.metrics else "the cluster lacks the key usage"
-            )
-            return f'usage of "{self.name}" reads as NaN everywhere: {reason} ({self.place})'
-        if self.kind == "estimate":
-            return f"pods have no estimated run time: the replay lacks the key estimates ({self.place})"
-        known = table.offered() if self.kind == "resource" else table.labels.keys()
-        close = _closest_name(self.name, known)
-        if close == GPU_MILLI:
-            hint = f'; did you mean "{close}", which counts thousandths of a GPU?'
-        elif close is not None:
-            hint = f'; did you mean "{close}"?'
-        else:
-            hint = ": it reads as 0 everywhere" if self.kind == "resource" else ': it reads as "" everywhere'
-        return f'no node has a {self.kind} "{self.name}"{hint} ({self.place})'
+    def sentence(self, table: NodeTable | KnownNames) -> str:
+        """Return the warning for the plugin's author, given the input's nodes or all of its names."""
+        known = table if isinstance(table, KnownNames) else KnownNames(table)
+        return f"{known.describe_missing(self.kind, self.name)} ({self.place})"
 
 
-_noted: dict[tuple[Kind, str], UnknownName] | None = None
+class UnknownNames(dict[tuple[Kind, str], UnknownName]):
+    """The names that are noted within ``with``, in the order of their first read. A paused run enters it repeatedly.
+
+    Args:
+        plugins: The names of the plugins that run, to which reads are attributed.
+        has_user_code: Whether to watch the optional fields of single pods. Shipped code expects these to be absent.
+    """
+
+    def __init__(self, plugins: Iterable[str] = (), *, has_user_code: bool = True) -> None:
+        super().__init__()
+        self.maps_left = WATCHED_MAPS if has_user_code else 0
+        self.seen: defaultdict[Kind, set[str]] = defaultdict(set)
+        """The names that plugins were shown. They include those that controllers and admission add to the input."""
+        self.node_copies: dict[str, tuple[Node, Node]] = {}
+        """By name, a node and its copy that notes missing keys."""
+        self._plugins = tuple(plugins)
+        self._unreported: list[tuple[UnknownName, str | None]] = []
+        self._outer: list[UnknownNames | None] = []
+
+    def __enter__(self) -> Self:
+        self._outer.append(_noted)
+        _activate(self)
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        _activate(self._outer.pop())
+
+    def add(self, kind: Kind, name: str, frame: FrameType) -> None:
+        """Record the first read of a name."""
+        plugin = self._calling_plugin(frame)
+        while "." not in _function(frame) and frame.f_back is not None:  # a helper: its caller has the plugin's name
+            frame = frame.f_back
+        place = f"{_function(frame)}, {Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
+        self[kind, name] = UnknownName(kind, name, place)
+        self._unreported.append((self[kind, name], plugin))
+
+    def _calling_plugin(self, frame: FrameType | None) -> str | None:
+        while frame is not None:
+            if not _module(frame).startswith(_CORE) and "self" in frame.f_code.co_varnames:
+                name = getattr(type(frame.f_locals.get("self")), "name", None)
+                if isinstance(name, str) and name in self._plugins:
+                    return name
+            frame = frame.f_back
+        return None
+
+    def warnings(self, known_names: Callable[[], KnownNames]) -> list[str]:
+        """Describe each name that was noted since the last call, unless the input has it.
+
+        ``known_names`` is called only if there is such a name.
+        """
+        if not self._unreported:
+            return []
+        known = known_names()
+        warnings = []
+        for unknown, plugin in self._unreported:
+            if unknown.name in self.seen[unknown.kind] or known.has(unknown.kind, unknown.name):
+                continue
+            text = unknown.sentence(known)
+            warnings.append(text if plugin is None else about_plugin(plugin, text))
+        self._unreported = []
+        return warnings
 
 
-@contextmanager
-def noting_unknown_names() -> Iterator[dict[tuple[Kind, str], UnknownName]]:
-    """Collect the unknown names that are read from now on, in the order of their first read."""
-    global _noted
-    before, _noted = _noted, {}
-    try:
-        yield _noted
-    finally:
-        _noted = before
+_noted: UnknownNames | None = None
+watches_pods = False
+"""Whether :func:`watched` and :func:`note_optional` have an effect. The views test it first, which saves the call."""
+
+
+def _activate(names: UnknownNames | None) -> None:
+    global _noted, watches_pods
+    _noted = names
+    watches_pods = names is not None and names.maps_left > 0
+
+
+def noting_unknown_names() -> UnknownNames:
+    """Return a context that collects the unknown names that are read within it."""
+    return UnknownNames()
 
 
 def note(kind: Kind, name: str) -> None:
-    """Record a read of the unknown ``name``."""
+    """Record a read of a name that the input may lack."""
     if _noted is None or (kind, name) in _noted:
         return
-    frame = sys._getframe(1)
-    while _module(frame).startswith(_TABLES) and frame.f_back is not None:
-        frame = frame.f_back
+    frame = _reader()
     if (kind == "label" or name in (CPU, MEMORY)) and _module(frame).startswith(_KUBERNETES):
         return
-    while "." not in _function(frame) and frame.f_back is not None:  # a helper: its caller has the plugin's name
+    _noted.add(kind, name, frame)
+
+
+def note_optional(kind: Kind, name: str) -> None:
+    """Record a read of a field that one object lacks, unless ksched's own code reads it."""
+    if _noted is None or (kind, name) in _noted:
+        return
+    frame = _reader()
+    if not _module(frame).startswith(_SHIPPED):
+        _noted.add(kind, name, frame)
+
+
+def note_present(kind: Kind, names: Iterable[str]) -> None:
+    """Record names that an object has."""
+    if _noted is not None:
+        _noted.seen[kind].update(names)
+
+
+class _WatchedMap(dict[str, str]):
+    """A copy of labels or annotations that notes the keys that are looked up in vain."""
+
+    __slots__ = ("kind",)
+    kind: Kind
+
+    def __contains__(self, key: object) -> bool:
+        if dict.__contains__(self, key):
+            return True
+        note_optional(self.kind, str(key))
+        return False
+
+    def __missing__(self, key: str) -> str:
+        note_optional(self.kind, str(key))
+        raise KeyError(key)
+
+    def get(self, key: str, default: Any = None, /) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, (dict(self),)
+
+
+def watched(kind: Kind, values: Mapping[str, str]) -> Mapping[str, str]:
+    """Return a pod's labels or annotations for the caller of a view's property: a watched copy for a user's code."""
+    if _noted is None or _module(sys._getframe(2)).startswith(_SHIPPED):
+        return values
+    _count_maps(_noted, 1)
+    return _watched_copy(kind, values)
+
+
+def watched_nodes(nodes: list[Node]) -> list[Node]:
+    """Return nodes for the caller of a view's property: for a user's code, with watched labels and annotations."""
+    if _noted is None or _module(sys._getframe(2)).startswith(_SHIPPED):
+        return nodes
+    _count_maps(_noted, len(nodes))
+    copies = _noted.node_copies
+    for node in nodes:
+        if node.name not in copies or copies[node.name][0] is not node:
+            metadata = node.metadata.replaced(
+                labels=_watched_copy("label", node.metadata.labels),
+                annotations=_watched_copy("annotation", node.metadata.annotations),
+            )
+            copies[node.name] = (node, node.replaced(metadata=metadata))
+    return [copies[node.name][1] for node in nodes]
+
+
+def _count_maps(names: UnknownNames, count: int) -> None:
+    names.maps_left -= count
+    if names.maps_left <= 0:
+        _activate(names)
+
+
+def _watched_copy(kind: Kind, values: Mapping[str, str]) -> _WatchedMap:
+    note_present(kind, values)
+    copy = _WatchedMap(values)
+    copy.kind = kind
+    return copy
+
+
+def _reader() -> FrameType:
+    """Find the frame that called a view."""
+    frame = sys._getframe(2)
+    while _module(frame).startswith(_VIEWS) and frame.f_back is not None:
         frame = frame.f_back
-    place = f"{_function(frame)}, {Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
-    _noted[kind, name] = UnknownName(kind, name, place)
+    return frame
 
 
 def _function(frame: FrameType) -> str:
@@ -92,16 +233,3 @@ def _function(frame: FrameType) -> str:
 
 def _module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__"))
-
-
-def _closest_name(name: str, known: Iterable[str]) -> str | None:
-    """Return the known name most similar to ``name``, ignoring the domain."""
-    by_ending = {_ending(other): other for other in sorted(known, reverse=True)}
-    ending = _ending(name)
-    within = [other for other in by_ending if len(ending) > 2 and (ending in other or other in ending)]
-    close = min(within, key=lambda other: (len(other), other)) if within else nearest(ending, by_ending)
-    return None if close is None else by_ending[close]
-
-
-def _ending(name: str) -> str:
-    return name.rpartition("/")[2].lower()

@@ -107,6 +107,24 @@ class PodMetadata:
         return made
 
 
+def metadata_keys(trace: Trace, mode: ReplayMode) -> tuple[set[str], set[str]]:
+    """Return the keys of the labels and of the annotations that a trace's optional columns give to some pod."""
+    workloads = trace.workloads
+
+    def filled(keys: dict[str, str]) -> set[str]:
+        return {key for name, key in keys.items() if workloads.column(name).null_count < workloads.num_rows}
+
+    labels = filled(LABELS)
+    for part in workloads.column("source_meta").chunks:
+        texts = part.dictionary
+        for text in texts.filter(pc.match_substring(texts, f'"{POD_LABELS}"')).to_pylist():
+            labels.update(json.loads(text).get(POD_LABELS, ()))
+    annotations = filled({"model": MODEL, "requested_runtime_us": REQUESTED_RUN})
+    if mode == "timestamp":
+        annotations |= filled({"deadline": DEADLINE})
+    return labels, annotations
+
+
 def gang_count(trace: Trace) -> int:
     """Count the gang-scheduled workloads."""
     return int((column(trace.workloads, "gang_min") > 1).sum())

@@ -145,7 +145,7 @@ class BulkRetries:
             return None  # such a pod would have failed in bulk
         kind, earlier = queued.signed
         pod = queued.pod
-        is_unchanged = pod.info is earlier.info and pod.labels == earlier.labels and pod.gang is None
+        is_unchanged = pod.info is earlier.info and pod.plain_labels == earlier.plain_labels and pod.gang is None
         is_watched = pod.key == self.exempt or self._sink.attempts >= self.until
         if is_watched or not is_unchanged or pod.nominated_node:
             return None

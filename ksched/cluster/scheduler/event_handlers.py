@@ -112,7 +112,7 @@ class GangMembers:
         """Record members of one gang that were added or updated."""
         self._changed(pod)
         self._gangs.put(pod, *others)
-        if self._successes is None and GANG in pod.annotations:
+        if self._successes is None and GANG in pod.plain_annotations:
             handlers = Handlers(lambda succeeded: self.succeeded(PodView(succeeded)))
             self._successes = self._scheduler.cluster.watch_succeeded_pods(handlers)
 
@@ -132,7 +132,7 @@ class GangMembers:
 
     def succeeded(self, pod: PodView, *others: PodView) -> None:
         """Count members of one gang that have succeeded."""
-        if GANG not in pod.annotations:
+        if GANG not in pod.plain_annotations:
             return
         self._changed(pod)
         self._gangs.record_success(pod, *others)

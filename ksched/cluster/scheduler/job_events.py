@@ -38,7 +38,7 @@ class JobEvents:
             return False
         job = None
         operator = self._workers.operator
-        if operator is not None and (owner := pod.annotations.get(WORKER_OF)) is not None:
+        if operator is not None and (owner := pod.plain_annotations.get(WORKER_OF)) is not None:
             job = next((job for job in self._planner.starting if job.id == int(owner)), None)
             if job is None:  # the start that it was created for has been cancelled
                 operator.delete(pod)

@@ -16,7 +16,7 @@ import numpy as np
 from ksched.framework import Cycle, Decision, Framework
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.protocols import is_shipped, serves_only_gangs
+from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
 from ksched.tables import NODE, USAGE
 from ksched.tables.arrays import Int64Array, grown
 
@@ -248,6 +248,6 @@ def _is_reached_alike(entry: SignatureEntry, order: int) -> bool:
     if calls is None or any(position < order for position, _ in calls.filters(calls.outcome.skipped)):
         return False
     return all(
-        serves_only_gangs(plugin) or (is_shipped(plugin) and hasattr(plugin, "pre_filter_never_rejects"))
+        serves_only_gangs(plugin) or (is_shipped(plugin) and declares(plugin, "pre_filter_never_rejects"))
         for plugin in calls.pre_filters
     )

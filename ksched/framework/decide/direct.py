@@ -14,7 +14,7 @@ from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
-from ksched.framework.protocols import is_shipped
+from ksched.framework.protocols import declares, is_shipped
 from ksched.tables import IMAGES, NODE, NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
 
@@ -154,4 +154,4 @@ class DirectChoice:
 
 
 def _prefers_first_name(plugin: object) -> bool:
-    return is_shipped(plugin) and "prefers_first_name" in vars(type(plugin))
+    return is_shipped(plugin) and declares(plugin, "prefers_first_name")

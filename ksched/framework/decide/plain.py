@@ -57,7 +57,7 @@ class PlainEvaluation:
         self.outcome = PreFilterOutcome(frozenset())
         self.kept = CachedResults()
         self._node_local: Mapping[str, CallArgs] = {
-            name: (NodeLocalCycle(name), NodeLocalPod(pod, name, pod.labels)) for name in plugins.node_local
+            name: (NodeLocalCycle(name), NodeLocalPod(pod, name, pod.plain_labels)) for name in plugins.node_local
         }
 
     def cache_key(self) -> Hashable | None:

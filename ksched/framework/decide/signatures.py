@@ -47,7 +47,7 @@ class SignatureCache:
         """Return the entry of the pod's signature without refreshing it."""
         while True:
             version = self.labels_read.version
-            labels = relevant_labels(pod.labels, self.labels_read) if version else ()
+            labels = relevant_labels(pod.plain_labels, self.labels_read) if version else ()
             key = (pod.info, pod.namespace, labels)
             entry = self.entries.get(key)
             if entry is None:
@@ -91,7 +91,7 @@ class SignatureCache:
             self.columns.popitem(last=False)
 
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
-        plugins, labels = self.plugins, NotedLabels(pod.labels, self.labels_read)
+        plugins, labels = self.plugins, NotedLabels(pod.plain_labels, self.labels_read)
         local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
         results = {p.name: call_plugin(p, "pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}

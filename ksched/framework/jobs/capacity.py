@@ -133,7 +133,7 @@ class Capacity:
     def shape_of(self, pod: PodView, *, with_labels: bool = True) -> int:
         """Return a pod's shape, by default ``with_labels`` that a job policy requires of its node."""
         labels = self.required_labels.get(pod.uid, ()) if with_labels else ()
-        is_apart = "OnePodPerNode" in self._filters and ONE_PER_NODE_LABEL in pod.labels
+        is_apart = "OnePodPerNode" in self._filters and ONE_PER_NODE_LABEL in pod.plain_labels
         by_spec = self._apart_by_spec if is_apart else self._by_spec
         if labels:
             return self._read_shape(pod, labels, is_apart)
@@ -168,9 +168,9 @@ class Capacity:
         if self.required_labels:
             return list(map(self.shape_of, pods))
         info = first.info
-        labels = first.labels if "OnePodPerNode" in self._filters else None
+        labels = first.plain_labels if "OnePodPerNode" in self._filters else None
         return [
-            shape if pod.info is info and (labels is None or pod.labels is labels) else self.shape_of(pod)
+            shape if pod.info is info and (labels is None or pod.plain_labels is labels) else self.shape_of(pod)
             for pod in pods
         ]
 
@@ -192,7 +192,7 @@ class Capacity:
                 self.resources += added
                 self.requests = np.pad(self.requests, ((0, shape), (0, len(added))))
                 self.gpus = np.pad(self.gpus, ((0, shape), (0, 0)))
-            if ONE_PER_NODE_LABEL in pod.labels and "OnePodPerNode" in self._filters:
+            if ONE_PER_NODE_LABEL in pod.plain_labels and "OnePodPerNode" in self._filters:
                 self.apart.add(shape)
             self._kinds.add((constraints, repr(pod.gpu)))
             self.gpus[shape] = (pod.gpu.milli, pod.gpu.count) if pod.gpu else 0

@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.objects.wellknown import ESTIMATED_RUN
+from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 
@@ -54,16 +54,18 @@ class Row:
 
     @property
     def deadline_s(self) -> float:
-        return inf if (time := self._template.deadline_s) is None else time
+        time = self._template.deadline_s if DEADLINE in self._template.plain_annotations else None
+        return inf if time is None else time
 
     @property
     def estimate_s(self) -> float:
-        time = self._template.estimated_run_s if ESTIMATED_RUN in self._template.annotations else None
+        time = self._template.estimated_run_s if ESTIMATED_RUN in self._template.plain_annotations else None
         return inf if time is None else time
 
     @property
     def requested_s(self) -> float:
-        return inf if (time := self._template.requested_run_s) is None else time
+        time = self._template.requested_run_s if REQUESTED_RUN in self._template.plain_annotations else None
+        return inf if time is None else time
 
     @property
     def preempts(self) -> bool:

@@ -8,6 +8,7 @@ import numpy as np
 
 from ksched.framework.jobs.capacity import Capacity
 from ksched.tables.arrays import AnyArray, FloatArray, Int64Array
+from ksched.tables.unknown_names import note
 
 _OUTCOME = [("shape", np.int64), ("pods", np.int64), ("end_s", np.float64), ("run_s", np.float64)]
 
@@ -70,6 +71,7 @@ class CompletedJobs:
     @property
     def requested_s(self) -> FloatArray:
         """The run time that its user asked for; infinite if unknown."""
+        note("column", "requested run time")
         return self._rows["requested_s"]
 
     @property
@@ -79,11 +81,13 @@ class CompletedJobs:
 
     def groups(self, column: str) -> tuple[list[str], Int64Array]:
         """Return all values of a text column such as "user", and each job's index into them, as in the job table."""
+        note("column", column)
         return list(self._texts[column]), self._rows[column]
 
     def request(self, resource: str) -> Int64Array:
         """Return the request of its first pod. Unlike the other columns, this one is computed for each call."""
         capacity = self._capacity
         if resource not in capacity.resources:
+            note("resource", resource)
             return np.zeros(len(self), dtype=np.int64)
         return np.asarray(capacity.requests[self._rows["shape"], capacity.resources.index(resource)])

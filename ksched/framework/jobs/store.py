@@ -16,7 +16,7 @@ from ksched.framework.listers import Listers
 from ksched.framework.quorum import quorum
 from ksched.objects import CPU, Node
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
-from ksched.objects.wellknown import MODEL
+from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL
 from ksched.tables import PodView
 from ksched.units import SECOND
 
@@ -161,7 +161,7 @@ class JobStore:
                 key = pod.uid
                 job = None
             job = job or self._create(key, pod, now)
-        elif not pod.is_current and WORKER_OF in pod.annotations:
+        elif not pod.is_current and WORKER_OF in pod.plain_annotations:
             job.workers.add(pod.uid)
             self.has_workers = True
         for pod in pods:
@@ -232,7 +232,7 @@ class JobStore:
         if pod.info.spec.node_name:
             pod = PodView(pod.pod.replaced(spec=pod.spec.replaced(node_name=None)))
         row = Row(self.next_id, pod, now / SECOND)
-        annotations = pod.annotations
+        annotations = pod.plain_annotations
         job = self.by_key[key] = Job(key, row, pod)
         self.next_id += 1
         self.priorities.add(row.priority)
@@ -240,11 +240,12 @@ class JobStore:
             job.curve = ScalingCurve.of(annotations)
             if job.curve and self.can_shrink:
                 job.submitted = int(annotations.get(SUBMITTED_SIZE, 0))
-        if pod.labels or MODEL in annotations or not self._blank_is_zero:
-            user = pod.user
-            tenant = pod.tenant
-            queue = pod.queue
-            texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, pod.model), strict=True)
+        if pod.plain_labels or MODEL in annotations or not self._blank_is_zero:
+            user = pod.origin(USER_LABEL)
+            tenant = pod.origin(TENANT_LABEL)
+            queue = pod.origin(QUEUE_LABEL)
+            model = annotations.get(MODEL)
+            texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, model), strict=True)
             codes = [known.setdefault(text or "", len(known)) for known, text in texts]
             row.user, row.tenant, row.queue, row.owner, row.model = codes
             self._blank_is_zero |= row.id == 0 and all("" in known for known in self.texts.values())

@@ -56,8 +56,6 @@ class JobTable:
     id = _Column("A number that a job keeps between calls, ascending.")
     priority = _Column("The priority of its pods.")
     submit_s = _Column("When it was submitted.")
-    deadline_s = _Column("When it is due; infinite without a deadline.")
-    requested_s = _Column("The run time that its user asked for; infinite if unknown.")
     size = _Column("The number of its pods that have a node or are about to get one.")
     min_size = _Column("The fewest pods that it can run with.")
     pods = _Column("The number of its unfinished pods, as submitted; all of them for a job that can shrink.")
@@ -112,6 +110,18 @@ class JobTable:
         return self.size > 0
 
     @_Column
+    def deadline_s(self) -> FloatArray:
+        """When it is due; infinite without a deadline."""
+        note("column", "deadline")
+        return self.columns.read("deadline_s")
+
+    @_Column
+    def requested_s(self) -> FloatArray:
+        """The run time that its user asked for; infinite if unknown."""
+        note("column", "requested run time")
+        return self.columns.read("requested_s")
+
+    @_Column
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
         estimates = self.columns.read("expected_s")
@@ -160,6 +170,7 @@ class JobTable:
 
     def groups(self, column: str) -> tuple[list[str], Int64Array]:
         """Return all values that a text column has had, and each job's index into them, for ``np.bincount``."""
+        note("column", column)
         return list(self._store.texts[column]), self.columns.read(column, writable=True)
 
     def pod(self, row: int) -> PodView:

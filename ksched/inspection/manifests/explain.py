@@ -12,6 +12,7 @@ from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.obstacles import Obstacle
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.framework.plugin_watch import unknown_names_of
 from ksched.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
 from ksched.inspection.manifests.objects import Manifests
@@ -23,6 +24,7 @@ from ksched.objects.core.storage import CSINode
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL
 from ksched.tables import PodView
+from ksched.tables.known_names import KnownNames
 
 _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """Domains of node-state taints, which a new node does not inherit."""
@@ -115,7 +117,9 @@ def explain_objects(
     for enabled in framework.profile.points["jobs"]:
         added += (f"the job policy {enabled.plugin.name} is not evaluated: it may hold the pod before it is tried",)
     added += add_gang(given, framework, target, pod)
-    explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
+    with unknown_names_of([framework.profile]) as unknown:
+        explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
+    added += tuple(unknown.warnings(lambda: KnownNames(framework.table, [pod.pod, *given.every(Pod)])))
     bound = given.get(Pod, pod.key) if target.workload is None else None
     if bound is not None and bound.spec.node_name:
         explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))

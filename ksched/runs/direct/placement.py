@@ -21,7 +21,7 @@ from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.direct import DirectChoice
-from ksched.framework.protocols import is_shipped, serves_only_gangs
+from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.runs.direct.pod_row import PodRow
@@ -292,7 +292,7 @@ def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodVi
     reserves = bool(acting("reserve"))
     of_gangs = filter(serves_only_gangs, framework.plugins.values())
     takes_gangs = not reserves and all(
-        is_shipped(plugin) and hasattr(plugin, "passes_whole_gangs") for plugin in of_gangs
+        is_shipped(plugin) and declares(plugin, "passes_whole_gangs") for plugin in of_gangs
     )
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
     is_direct = not framework.explains and all(getattr(plugin, "node_local", False) for plugin in acting("reserve"))

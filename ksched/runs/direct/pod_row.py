@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.objects import Pod
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
-from ksched.tables import PodView, SpecInfo
+from ksched.tables import PodView, SpecInfo, unknown_names
+from ksched.tables.unknown_names import watched
 from ksched.traces.replay import Arrival, PodRows
 
 if TYPE_CHECKING:
@@ -75,9 +76,10 @@ class _WithIndex:
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
+        self._shared = name.removeprefix("plain_")
 
     def __get__(self, row: PodRow, owner: type) -> Mapping[str, str]:
-        own: Mapping[str, str] = getattr(row.submission, self._name) | {COMPLETION_INDEX: intern(str(row.index))}
+        own: Mapping[str, str] = getattr(row.submission, self._shared) | {COMPLETION_INDEX: intern(str(row.index))}
         setattr(row, self._name, own)
         return own
 
@@ -99,8 +101,8 @@ class PodRow(PodView):
     is_current = True
     index = 0
     job = ""
-    labels: Any = _WithIndex()
-    annotations: Any = _WithIndex()
+    plain_labels: Any = _WithIndex()
+    plain_annotations: Any = _WithIndex()
     _label_key = None
     _start_unit = None
     started_ns = 0
@@ -135,9 +137,21 @@ class PodRow(PodView):
         else:
             self.gang, self.gang_min = submission.annotations[GANG], submission.gang_min
         if not submission.indexed:
-            self.labels, self.annotations = submission.labels, submission.annotations
+            self.plain_labels, self.plain_annotations = submission.labels, submission.annotations
         elif submission.job is None:
-            self.labels = submission.labels
+            self.plain_labels = submission.labels
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The pod's labels."""
+        labels: Mapping[str, str] = self.plain_labels
+        return watched("pod label", labels) if unknown_names.watches_pods else labels
+
+    @property
+    def annotations(self) -> Mapping[str, str]:
+        """The pod's annotations."""
+        annotations: Mapping[str, str] = self.plain_annotations
+        return watched("pod annotation", annotations) if unknown_names.watches_pods else annotations
 
     @property
     def pod(self) -> Pod:
@@ -149,7 +163,7 @@ class PodRow(PodView):
     @pod.setter
     def pod(self, pod: Pod) -> None:
         view = PodView(pod)
-        self._pod, self.annotations, self.node_name = pod, view.annotations, view.node_name
+        self._pod, self.plain_annotations, self.node_name = pod, view.plain_annotations, view.node_name
         self.nominated_node, self.terminating, self.is_leaving = view.nominated_node, view.terminating, view.is_leaving
 
     def count_as_reported(self) -> None:
@@ -159,7 +173,7 @@ class PodRow(PodView):
         """Note that the pod has a node, where it starts at once."""
         self.node_name, self.started_ns, self._pod = node, now, None
         if annotations:
-            self.annotations = {**self.annotations, **annotations}
+            self.plain_annotations = {**self.plain_annotations, **annotations}
         if (job := self.submission.job) is not None:
             job.controller.note_event(job)  # in the order of the bindings, which orders the syncs that follow
 

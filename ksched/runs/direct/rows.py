@@ -312,8 +312,8 @@ class Rows(RowOwner):
             "name": row.name,
             "uid": row.uid,
             "creation_timestamp": self._clock.format(row.created_ns // SECOND),
-            "labels": row.labels,
-            "annotations": row.annotations,
+            "labels": row.plain_labels,
+            "annotations": row.plain_annotations,
         }
         if job is None:
             metadata = blank.metadata.replaced(**fields)

@@ -207,7 +207,7 @@ class _Supervisor:
         await self._wait_for(handler.is_synced, "did not list or watch pods")
         await self._replay()
         has_pending = bool(self._observer.pending)
-        warnings = (_NOT_REPRODUCIBLE, *[_OVERLOADED] * (self._clock.lag > _MAX_LAG), *self._simulation.warnings(()))
+        warnings = (_NOT_REPRODUCIBLE, *[_OVERLOADED] * (self._clock.lag > _MAX_LAG), *self._simulation.warnings())
         output = self._simulation.output()
         if has_pending:
             await self._probe()

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, TypeAlias
 
+from ksched.traces.kubernetes.chosen_annotations import chosen_annotations
+
 Rule: TypeAlias = "dict[str, Rule] | str | Callable[[Any], Any] | None"
 """What remains of a value, or of each item of a list.
 
@@ -91,12 +93,19 @@ ANNOTATIONS = (
     "volume.kubernetes.io/selected-node",
     "volume.kubernetes.io/storage-provisioner",
 )
+_ANNOTATIONS: Rule = dict.fromkeys(ANNOTATIONS)
+
+
+def _annotations(annotations: Mapping[str, Any]) -> Any:
+    return _kept(annotations, _ANNOTATIONS) | chosen_annotations(annotations)
+
+
 _MAP = _fields("*")
 """Labels, or amounts by resource."""
 _METADATA = _fields(
     "name namespace uid resourceVersion generation creationTimestamp deletionTimestamp deletionGracePeriodSeconds",
     labels=_MAP,
-    annotations=dict.fromkeys(ANNOTATIONS),
+    annotations=_annotations,
     ownerReferences=_fields("apiVersion kind name uid controller"),
 )
 _OBJECT = _fields("apiVersion kind", metadata=_METADATA)

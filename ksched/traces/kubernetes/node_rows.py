@@ -10,8 +10,7 @@ from ksched.objects.gpu import GPU_RESOURCES, node_devices
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amount
 from ksched.objects.wellknown import HOSTNAME_LABEL
-from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
-from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
+from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_annotations
 from ksched.traces.nodes import CORDON_TAINT
 from ksched.traces.schema import NodeEventKind
 
@@ -73,7 +72,7 @@ def node_details(node: Node, images: Container[str], csi_node: Json | None, more
     drivers = at(csi_node, "spec.drivers") or ()
     details = {
         "hostname": None if hostname == node.name else hostname,
-        "annotations": picked(node.metadata.annotations, DISRUPTION_ANNOTATIONS),
+        "annotations": reduced_annotations(node.metadata.annotations),
         "gpuResource": next((name for name in GPU_RESOURCES if _allocatable(node).get(name)), None),
         "kubeletVersion": status.node_info and status.node_info.kubelet_version,
         "images": [image for image in used if image["names"]],

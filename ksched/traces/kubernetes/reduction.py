@@ -14,6 +14,7 @@ from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.kueue_labels import POD_GROUP_NAME
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER, MIRROR_POD
 from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS, allowed
+from ksched.traces.kubernetes.chosen_annotations import chosen_annotations
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 
 Json = dict[str, Any]
@@ -96,11 +97,16 @@ def controller_of(manifest: Mapping[str, Any]) -> Json | None:
     return None
 
 
+def reduced_annotations(annotations: Mapping[str, Any] | None) -> Json:
+    """Return the annotations of a pod or node that a trace keeps."""
+    return picked(annotations, (*DISRUPTION_ANNOTATIONS, POD_GROUP_NAME)) | chosen_annotations(annotations)
+
+
 def reduced_metadata(pod: Mapping[str, Any]) -> Json:
     """Return the value of the column ``metadata`` for a pod."""
     meta = pod.get("metadata") or {}
     labels = {key: value for key, value in (meta.get("labels") or {}).items() if key != POD_GROUP_LABEL}
-    annotations = picked(meta.get("annotations"), (*DISRUPTION_ANNOTATIONS, POD_GROUP_NAME))
+    annotations = reduced_annotations(meta.get("annotations"))
     found = {"namespace": namespace_of(pod), "labels": labels, "annotations": annotations, "owner": controller_of(pod)}
     return picked(found, found)
 

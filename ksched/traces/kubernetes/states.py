@@ -8,9 +8,8 @@ from typing import Any
 
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.wellknown import COMPLETION_INDEX
-from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
 from ksched.traces.kubernetes.cluster_record import seconds
-from ksched.traces.kubernetes.reduction import Json, at, picked
+from ksched.traces.kubernetes.reduction import Json, at, picked, reduced_annotations
 
 END_STATES = {"Succeeded": "finished", "Failed": "failed"}
 """The state in a trace, by final phase."""
@@ -106,7 +105,7 @@ def node_state(node: Mapping[str, Any]) -> Json:
     if version := at(node, "status.nodeInfo.kubeletVersion"):
         status["nodeInfo"] = {"kubeletVersion": version}
     metadata = picked(node["metadata"], (*IDENTITY, "labels"))
-    if annotations := picked(node["metadata"].get("annotations"), DISRUPTION_ANNOTATIONS):
+    if annotations := reduced_annotations(node["metadata"].get("annotations")):
         metadata["annotations"] = annotations
     return {
         "apiVersion": "v1",

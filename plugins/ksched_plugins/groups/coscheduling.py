@@ -101,7 +101,7 @@ class Coscheduling:
     def _gang(self, pod: PodView) -> _Gang | None:
         return (
             self._gangs.get(pod.start_unit)
-            if self._gangs and (GANG_MIN in pod.annotations or _needs_group(pod))
+            if self._gangs and (GANG_MIN in pod.plain_annotations or _needs_group(pod))
             else None
         )
 
@@ -141,7 +141,7 @@ class Coscheduling:
         gang = self._gang(pod)
         if gang is None:
             return ()
-        if gang.first != pod.uid or gang.held or gang.backoff_until or POD_GROUP_LABEL in pod.labels:
+        if gang.first != pod.uid or gang.held or gang.backoff_until or POD_GROUP_LABEL in pod.plain_labels:
             return None
         return self._missing(gang, pod), len(gang.pods), list(gang.pods.values()).count(pod.info)
 
@@ -166,7 +166,7 @@ class Coscheduling:
             return None  # the checks below were made for the first pod
         group = coscheduling_group(self._objects, pod)
         if group is None and _needs_group(pod):
-            text = f"PodGroup {pod.labels[POD_GROUP_LABEL]!r} of {CoschedulingGroup.API_VERSION} was not found"
+            text = f"PodGroup {pod.plain_labels[POD_GROUP_LABEL]!r} of {CoschedulingGroup.API_VERSION} was not found"
             return Status.unschedulable(text, resolvable=False)
         if least > 1 and len(gang.pods) < least:
             text = f"{len(gang.pods)} of the {least} pods that start together exist"
@@ -283,12 +283,14 @@ def _wait(plugin: str, timeout_s: int) -> Status:
 
 def _needs_group(pod: PodView) -> bool:
     """Return whether the pod's quorum can only come from a PodGroup. Traces have none."""
-    annotations = pod.annotations
-    return bool(pod.labels.get(POD_GROUP_LABEL)) and not (GANG_MIN in annotations or WORKLOAD_ANNOTATION in annotations)
+    annotations = pod.plain_annotations
+    return bool(pod.plain_labels.get(POD_GROUP_LABEL)) and not (
+        GANG_MIN in annotations or WORKLOAD_ANNOTATION in annotations
+    )
 
 
 def _is_member(pod: PodView, old: object, new: CoschedulingGroup) -> bool:
-    return (pod.namespace, pod.labels.get(POD_GROUP_LABEL)) == (new.namespace, new.name)
+    return (pod.namespace, pod.plain_labels.get(POD_GROUP_LABEL)) == (new.namespace, new.name)
 
 
 def _resource_gap(group: CoschedulingGroup, nodes: NodeView) -> str:

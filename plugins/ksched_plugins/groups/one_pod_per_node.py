@@ -46,23 +46,23 @@ class OnePodPerNode:
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
         """Register a waiting pod."""
-        if (job := pod.labels.get(ONE_PER_NODE_LABEL)) is not None:
+        if (job := pod.plain_labels.get(ONE_PER_NODE_LABEL)) is not None:
             self._waiting.setdefault(job, {}).setdefault(pod.info, set()).add(pod.uid)
         return None
 
     def _larger_siblings(self, pod: PodView) -> list[tuple[SpecInfo, int]]:
         """List the specs of waiting siblings that request more than the pod, with the number of their pods."""
-        waiting = self._waiting.get(pod.labels.get(ONE_PER_NODE_LABEL, ""), {})
+        waiting = self._waiting.get(pod.plain_labels.get(ONE_PER_NODE_LABEL, ""), {})
         larger = (info for info in waiting if _covers(info, pod.info) and not _covers(pod.info, info))
         return [(info, len(waiting[info])) for info in larger]
 
     def _may_conflict(self, cycle: Cycle, pod: PodView) -> bool:
         """Rule out cheaply that a sibling is on a node, as none is while a gang waits."""
-        job = pod.labels.get(ONE_PER_NODE_LABEL)
+        job = pod.plain_labels.get(ONE_PER_NODE_LABEL)
         if job is None:
             return False
         # An autoscaler's simulation neither enqueues nor reserves its pods.
-        is_tracked = pod.annotations.get(GANG) == job and pod.uid in self._waiting.get(job, {}).get(pod.info, ())
+        is_tracked = pod.plain_annotations.get(GANG) == job and pod.uid in self._waiting.get(job, {}).get(pod.info, ())
         is_placed = not is_tracked or job in self._reserved or cycle.objects.gangs.bound(pod)
         return bool(is_placed or self._larger_siblings(pod))
 
@@ -71,7 +71,7 @@ class OnePodPerNode:
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray]:
         """Reject the nodes that have a sibling, and those that its larger siblings cannot do without."""
-        matcher = LabelSelectorMatcher({ONE_PER_NODE_LABEL: pod.labels.get(ONE_PER_NODE_LABEL, "")})
+        matcher = LabelSelectorMatcher({ONE_PER_NODE_LABEL: pod.plain_labels.get(ONE_PER_NODE_LABEL, "")})
         siblings = PodSelector((matcher,), frozenset((pod.namespace,)), terminating=True)
         cluster, larger = cycle.cluster, self._larger_siblings(pod)
         needed = np.zeros(len(cluster), dtype=np.bool_)
@@ -84,13 +84,13 @@ class OnePodPerNode:
         return {TAKEN: nodes.pods_matching(siblings) > 0, NEEDED: nodes.of_rows(needed)}
 
     def retry_signature(self, cycle: Cycle, pod: PodView) -> Hashable | None:
-        return None if self._may_conflict(cycle, pod) else ONE_PER_NODE_LABEL in pod.labels
+        return None if self._may_conflict(cycle, pod) else ONE_PER_NODE_LABEL in pod.plain_labels
 
     def sign_pod(self, pod: PodView) -> Hashable | None:
         return ()
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
-        if (job := pod.labels.get(ONE_PER_NODE_LABEL)) is not None:
+        if (job := pod.plain_labels.get(ONE_PER_NODE_LABEL)) is not None:
             self.pod_gone(pod, 0)
             self._reserved.setdefault(job, set()).add(pod.uid)
         return None
@@ -101,7 +101,7 @@ class OnePodPerNode:
 
     def pod_gone(self, pod: PodView, now: int) -> None:
         """Forget a pod."""
-        job = pod.labels.get(ONE_PER_NODE_LABEL)
+        job = pod.plain_labels.get(ONE_PER_NODE_LABEL)
         if job is None:
             return
         _discard(self._reserved, job, pod.uid)

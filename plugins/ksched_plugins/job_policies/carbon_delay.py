@@ -43,9 +43,10 @@ class CarbonDelay:
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         start_s = plan.memory("start", np.nan)
+        deadline_s = jobs.gather("deadline_s")  # optional: jobs.deadline_s would warn of a trace without any
         for row in np.flatnonzero(np.isnan(start_s)).tolist():
             run_s = jobs.estimate_s[row] if np.isfinite(jobs.estimate_s[row]) else self._args.step_seconds
-            latest_s = min(jobs.submit_s[row] + self._args.max_delay_seconds, jobs.deadline_s[row] - run_s)
+            latest_s = min(jobs.submit_s[row] + self._args.max_delay_seconds, deadline_s[row] - run_s)
             start_s[row] = self._cleanest_start(plan.now_s, max(latest_s, plan.now_s), run_s)
         held = start_s > plan.now_s
         plan.hold(held, "waiting for a lower carbon intensity")

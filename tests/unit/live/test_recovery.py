@@ -15,7 +15,7 @@ from .harness import in_loop, live, until
 
 
 def check(pod, hook: str) -> None:
-    if pod.annotations.get("fails") == hook:
+    if pod.plain_annotations.get("fails") == hook:
         raise ValueError("odd pod")
 
 
@@ -32,7 +32,7 @@ class Fragile:
 
     def queue_sort_key(self, pod, queued_at):
         check(pod, "queue_sort_key")
-        return pod.annotations.get("key", queued_at)
+        return pod.plain_annotations.get("key", queued_at)
 
     def events_to_register(self):
         return [EventToRegister(ClusterEvent("Node", Action.ADD), lambda pod, old, new: check(pod, "hint"))]
@@ -42,9 +42,9 @@ class Fragile:
 
     def filter(self, cycle, pod, nodes):
         check(pod, "filter")
-        if pod.annotations.get("fails") == "result":
+        if pod.plain_annotations.get("fails") == "result":
             return "all of them"
-        return nodes.names == pod.annotations["node"] if "node" in pod.annotations else None
+        return nodes.names == pod.plain_annotations["node"] if "node" in pod.plain_annotations else None
 
     def post_filter(self, cycle, pod, helper):
         check(pod, "post_filter")
@@ -67,7 +67,7 @@ class Fragile:
 
     def pre_bind(self, cycle, pod, node_name):
         check(pod, "pre_bind")
-        if pod.annotations.get("fails") == "callback":
+        if pod.plain_annotations.get("fails") == "callback":
             cycle.api.patch(pod.pod, lambda stored: stored, lambda result, error: check(pod, "callback"))
             return Status.wait(0)
         return None

@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 
+from ksched.objects import Pod
 from ksched.tables import NodeView, PodView, noting_unknown_names
 from ksched.testing import make_node, make_pod, make_table
 from tests.unit.messages import Mentions
@@ -40,8 +41,8 @@ def test_what_resembles_nothing_gets_no_guess():
         Policy().free("example.com/fpga")
         Policy().label("topology.kubernetes.io/rack")
     resource, label = (one.sentence(TABLE) for one in noted.values())
-    assert ": it reads as 0 everywhere (Policy.free" in resource
-    assert ': it reads as "" everywhere (Policy.label' in label
+    assert ": it reads as 0 everywhere; nodes have: alibabacloud.com/gpu-" in resource
+    assert ': it reads as "" everywhere; nodes have: ' in label
 
 
 def test_labels_are_compared_by_what_follows_the_domain():
@@ -72,3 +73,29 @@ def test_an_estimate_that_a_pod_does_not_have_is_noted():
         assert PodView(make_pod(cpu=1)).estimated_run_s is None
     (one,) = noted.values()
     assert one.sentence(TABLE) == Mentions("run time", "replay", "estimates")
+
+
+def test_a_loop_over_many_pods_gets_the_original_labels_in_the_end():
+    pod = PodView(make_pod(labels={"app": "web"}))
+    with noting_unknown_names() as noted:
+        noted.maps_left = 2
+        read = [pod.labels for _ in range(3)]
+    assert read == [{"app": "web"}] * 3
+    assert [labels is pod.pod.metadata.labels for labels in read] == [False, False, True]
+
+
+def test_limits_add_up_as_requests_do_and_overhead_needs_a_limit():
+    def container(name, cpu):
+        return {"name": name, "resources": {"limits": {"cpu": cpu}}}
+
+    spec = {
+        "containers": [container("a", "1"), container("b", "500m"), {"name": "c"}],
+        "initContainers": [container("init", "1")],
+        "overhead": {"cpu": "100m", "memory": "1Gi"},
+    }
+    pods = [Pod.model_validate({"metadata": {"name": name}, "spec": spec}) for name in "pq"]
+    table = make_table([make_node("full"), make_node("empty")], [(pod, "full") for pod in pods])
+    with noting_unknown_names() as noted:
+        assert NodeView(table).limits("cpu").tolist() == [3200, 0]
+        assert PodView(pods[0]).limit("memory") == 0
+    assert list(noted) == [("limit", "memory")]

@@ -1,0 +1,27 @@
+"""Warn of missing input in a scheduler that runs without end, and so has no report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import cast
+
+from ksched.cluster.apiserver.informer import Informer
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.framework import Decision
+from ksched.framework.plugin_watch import unknown_names_of
+from ksched.objects import Pod
+from ksched.tables.known_names import KnownNames
+from ksched.tables.unknown_names import UnknownNames
+
+
+def warning_after_decisions(scheduler: Scheduler, warn: Callable[[str], object]) -> UnknownNames:
+    """Return the context to run a scheduler in. It warns of each name that the cluster lacks at its first read."""
+    pods = cast("Informer[Pod]", scheduler.pods)
+    unknown = unknown_names_of(framework.profile for framework in scheduler.frameworks.values())
+
+    def report(decision: Decision) -> None:
+        for text in unknown.warnings(lambda: KnownNames(scheduler.cache.table, pods.list())):
+            warn(text)
+
+    scheduler.on_decision.append(report)
+    return unknown

@@ -1,0 +1,31 @@
+"""List the names that a trace gives to plugins, for warnings about those that it lacks."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from ksched.runs.source import expected_pods
+from ksched.tables import NodeTable
+from ksched.tables.known_names import KnownNames
+from ksched.traces import Trace
+from ksched.traces.kubernetes.recorded import is_cluster, origins_of
+from ksched.traces.pod_metadata import metadata_keys
+from ksched.traces.schema import ReplayMode
+
+
+def trace_names(trace: Trace, mode: ReplayMode, table: NodeTable) -> KnownNames:
+    """Collect the names of all pods of a trace, and of the nodes of a table."""
+    known = KnownNames(table)
+    for pod in expected_pods(trace):
+        known.add_spec(pod.info.spec)
+    labels, annotations = metadata_keys(trace, mode)
+    known.is_imported = is_cluster(trace)
+    if known.is_imported:
+        origins = origins_of(trace)
+        _, distinct_rows = np.unique(origins.code, return_index=True)
+        for origin in filter(None, map(origins.of, distinct_rows.tolist())):
+            labels.update(origin.labels)
+            annotations.update(origin.annotations)
+    known.names["pod label"] = labels
+    known.names["pod annotation"] = annotations
+    return known

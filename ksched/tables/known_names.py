@@ -1,0 +1,139 @@
+"""The resources, labels, annotations and columns that an input has, and the warning for one that it lacks."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from typing import TYPE_CHECKING, Literal
+
+from ksched.errors import nearest
+from ksched.objects import Node, Pod, PodSpec, pod_requests
+from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.resources import pod_limits
+from ksched.objects.wellknown import (
+    APP_LABEL,
+    DEADLINE,
+    ESTIMATED_RUN,
+    MODEL,
+    QUEUE_LABEL,
+    REQUESTED_RUN,
+    TENANT_LABEL,
+    USER_LABEL,
+)
+
+if TYPE_CHECKING:
+    from ksched.tables.node_table import NodeTable
+
+Kind = Literal["resource", "limit", "label", "annotation", "pod label", "pod annotation", "column", "usage", "estimate"]
+"""A plain label or annotation is a node's."""
+
+COLUMN_KEYS = {
+    "user": USER_LABEL,
+    "tenant": TENANT_LABEL,
+    "queue": QUEUE_LABEL,
+    "app": APP_LABEL,
+    "model": MODEL,
+    "deadline": DEADLINE,
+    "requested run time": REQUESTED_RUN,
+}
+"""The optional columns of a trace, and the label or annotation in which a pod carries each."""
+_OWNERS = ("queue", "tenant", "user")
+_WORDING: dict[Kind, tuple[str, str, str]] = {
+    "resource": ("node", "a resource", ": it reads as 0 everywhere"),
+    "label": ("node", "a label", ': it reads as "" everywhere'),
+    "annotation": ("node", "an annotation", ""),
+    "limit": ("pod", "a limit of", ": it reads as 0 everywhere"),
+    "pod label": ("pod", "a label", ""),
+    "pod annotation": ("pod", "an annotation", ""),
+}
+"""What lacks a name, what the name is, and the effect."""
+_MOST_LISTED = 8
+
+
+class KnownNames:
+    """The names in an input, starting with those of a table's nodes and of some pods."""
+
+    def __init__(self, table: NodeTable, pods: Iterable[Pod] = ()) -> None:
+        self.names: defaultdict[Kind, set[str]] = defaultdict(set)
+        self.is_imported = False
+        """Whether an import has removed the annotations that are not on its allow-list."""
+        self._requested: set[str] = set()
+        self._has_metrics = table.metrics is not None
+        self.names["resource"].update(table.offered())
+        self.names["label"].update(table.labels.keys())
+        self.add_nodes(table.nodes)
+        for pod in pods:
+            self.names["pod label"].update(pod.metadata.labels)
+            self.names["pod annotation"].update(pod.metadata.annotations)
+            self.add_spec(pod.spec)
+
+    def add_nodes(self, nodes: Iterable[Node]) -> None:
+        """Add the labels and annotations of nodes."""
+        for node in nodes:
+            self.names["label"].update(node.metadata.labels)
+            self.names["annotation"].update(node.metadata.annotations)
+
+    def add_spec(self, spec: PodSpec) -> None:
+        """Add the resources that a pod requests and limits."""
+        self._requested.update(pod_requests(spec))
+        self.names["limit"].update(pod_limits(spec))
+
+    def has(self, kind: Kind, name: str) -> bool:
+        """Return whether any node or pod has a name."""
+        if kind == "column":
+            wanted = _OWNERS if name == "owner" else (name,)
+            return any(column in wanted for column in self._columns())
+        if kind == "estimate":
+            return ESTIMATED_RUN in self.names["pod annotation"]
+        return name in self.names[kind] or (kind == "resource" and name in self._requested)
+
+    def _columns(self) -> list[str]:
+        keys = self.names["pod label"] | self.names["pod annotation"]
+        return [column for column, key in COLUMN_KEYS.items() if key in keys]
+
+    def describe_missing(self, kind: Kind, name: str) -> str:
+        """Say that a name is missing, and what there is instead."""
+        if kind == "usage":
+            reason = "there is no metrics server, which a replay gets from the key usage"
+            if self._has_metrics:
+                reason = "the metrics server reports only cpu and memory"
+            return f'usage of "{name}" reads as NaN everywhere: {reason}'
+        if kind == "estimate":
+            return "pods have no estimated run time: a replay gets one from the key estimates"
+        if kind == "column":
+            missing = "queue, tenant or user" if name == "owner" else name
+            present = ", ".join(self._columns()) or "no optional column"
+            return f"the input has no {missing} for any job; jobs have: {present}"
+        holder, noun, effect = _WORDING[kind]
+        text = f'no {holder} has {noun} "{name}"'
+        present_names = self.names[kind]
+        if kind in ("annotation", "pod annotation"):
+            present_names = {key for key in present_names if not key.startswith("ksched.dev/")}
+            if self.is_imported:
+                text += f"; snapshot, record and traces import remove it unless given --keep-annotation {name}"
+        close = _closest_name(name, present_names)
+        if close == GPU_MILLI:
+            return f'{text}; did you mean "{close}", which counts thousandths of a GPU?'
+        if close is not None:
+            return f'{text}; did you mean "{close}"?'
+        return f"{text}{effect}; {holder}s have: {_listed(present_names)}"
+
+
+def _listed(names: Collection[str]) -> str:
+    text = ", ".join(sorted(names)[:_MOST_LISTED]) or "none"
+    if len(names) > _MOST_LISTED:
+        text += f" and {len(names) - _MOST_LISTED} more"
+    return text
+
+
+def _closest_name(name: str, known: Iterable[str]) -> str | None:
+    """Return the known name most similar to ``name``, ignoring the domain."""
+    by_ending = {_ending(other): other for other in sorted(known, reverse=True)}
+    ending = _ending(name)
+    within = [other for other in by_ending if len(ending) > 2 and (ending in other or other in ending)]
+    close = min(within, key=lambda other: (len(other), other)) if within else nearest(ending, by_ending)
+    return None if close is None else by_ending[close]
+
+
+def _ending(name: str) -> str:
+    return name.rpartition("/")[2].lower()
