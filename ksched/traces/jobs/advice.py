@@ -19,15 +19,16 @@ from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import WARNING
 
-_PARTS = "(instance|replica|worker|pod|node|host)"
+_PARTS = "(instance|inst|replica|worker|pod|node|host|task|executor|container|machine|server|vm|rank|trainer)"
+_COUNT = "(num|number|count|cnt|qty|alloc(ated)?|req(uested)?)"
 _TIMES = ("submit", "start", "end")
 _WORDS = {
     "cpu": r"cpu|core|proc(essor)?s|(num|(?<![a-z])n)_?proc$|slots|threads",
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
-    "pods": rf"(num|number|count|(?<![a-z])n|alloc(ated)?|req(uested)?)_?(of_)?{_PARTS}s|"
-    rf"{_PARTS}s?_?(count|num|alloc|req)|tasks$",
+    "pods": rf"({_COUNT}|#|(?<![a-z])(n|nr|nb|no))[_.]*(of_?)?{_PARTS}(s|(?![a-z]))|{_PARTS}s?_?{_COUNT}|"
+    rf"(?<![a-z]){_PARTS}s$|tasks$|copies$|^(inst|count|parallelism|(world|gang|group|array)_?size)$",
     "submit": r"submi|creat|arriv|queued|enqueue",
     "start": r"start|beg[aiu]n|launch|dispatch|^running(_at)?$",
     "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)|^done(_at)?$",

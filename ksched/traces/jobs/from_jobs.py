@@ -19,6 +19,7 @@ from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
+from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.tables import tables_of
@@ -124,6 +125,8 @@ def from_jobs(
         drop_faulty=drop_faulty,
     )
     taken = work.taken
+    if infer:
+        settle_queue(work, _ignored(table, taken))
     if work.one_per_node.any() and not slurm:
         rows.note(taken["pods"].column, "a job on several nodes is a gang of one pod per node")
     if listed is None:

@@ -98,7 +98,7 @@ JOB_COLUMNS = (
              "elapsed_time service_time execution_time exec_time length lifetime wall_clock "
              "resources_used.walltime"),
     _meaning("pods", "number", "how many equal pods the row stands for, or how many nodes", "num_pods replicas "
-             "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas "
+             "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas num_inst "
              f"{NODE_COUNT} nodect resource_list.nodect num_tasks tasks"),
     _meaning("gang_min", "number", "the fewest pods of the job that run together; makes it a gang", "min_member"),
     _meaning("cpu", "cpu", "CPU request per pod", CPU + " num_cores_alloc num_cores_req processors_req cpus_req "

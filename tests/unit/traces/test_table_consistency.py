@@ -267,3 +267,33 @@ def test_a_file_of_a_known_kind_is_named_with_its_command(tmp_path, text, comman
     for read in (from_jobs, load_trace, ksched.run_experiment, lambda path: load_trace("batsim", data=path)):
         with pytest.raises(InputError, match=command):
             read(path)
+
+
+@pytest.mark.parametrize("waits", [[100, 390, 880], [1.67, 6.5, 14.67], ["0:01:40", "0:06:30", "0:14:40"]])
+@pytest.mark.parametrize("times", [TIMES, {"submit": TIMES["submit"], "end": TIMES["end"], "run_s": RUNS, "cpus": 1}])
+def test_a_column_that_equals_the_wait_names_no_queue(times, waits):
+    table = times | {"queue": waits}
+    assert from_jobs(table | {"vc": list("aba")}).workloads["queue"].to_pylist() == list("aba")
+    assert from_jobs(table).workloads["queue"].null_count == 3
+    assert "equals the wait" in notes(from_jobs(table))
+    assert from_jobs(table, columns={"queue": "queue"}).workloads["queue"].null_count == 0
+
+
+def test_numbered_queues_stay_and_another_candidate_is_offered():
+    trace = from_jobs(TIMES | {"queue": [1, 2, 1], "vc": list("aba")})
+    assert trace.workloads["queue"].to_pylist() == list("121")
+    assert "--column queue=vc" in notes(trace)
+
+
+def test_num_inst_counts_pods():
+    assert from_jobs(TIMES | {"num_inst": [1, 4, 2]}).pods.num_rows == 7
+
+
+@pytest.mark.parametrize("name", ["n_inst", "InstCnt", "num_worker", "task_count", "executors", "world_size"])
+def test_a_column_that_may_count_instances_is_offered(name):
+    assert f"--column pods={name}" in notes(from_jobs(TIMES | {name: [1, 4, 2]}))
+
+
+@pytest.mark.parametrize("name", ["num_instructions", "worker_id", "batch_size", "retry_count", "failed_pods"])
+def test_other_counts_are_not_offered(name):
+    assert "--column pods" not in notes(from_jobs(TIMES | {name: [1, 4, 2]}))
