@@ -2,6 +2,7 @@
 
 Reading loses nothing: unknown fields are kept (with a warning that names them), quantities and numbers stay as written,
 null lists stay null. Lists (``kind: List``, ``PodList``, ...) come apart into their items.
+GPUs that a pod asks for in annotations are added to its requests.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from ksched.documents import (
 )
 from ksched.errors import InputError, nearest
 from ksched.objects.apis.autoscaling_v1 import to_v2
+from ksched.objects.gpu_annotations import with_annotated_gpus
 from ksched.objects.kinds import CUSTOM_KINDS, KINDS
 from ksched.objects.machinery.base import KubeModel, camel, json_names, share_fields_set
 from ksched.objects.machinery.meta import KubeObject
@@ -183,6 +185,8 @@ class _Reading:
         self.left_out: Counter[str] = Counter()
         self.pending_warnings = _PendingWarnings()
         self._unreadable: list[InputError] = []
+        self._unread_gpus: dict[str, str] = {}
+        """The first object with each warning."""
         self._unknown: dict[str, None] = {}
         self._first: dict[tuple[type[KubeObject], str, str], tuple[Document, KeyPath, int]] = {}
 
@@ -205,6 +209,9 @@ class _Reading:
                 self._unknown |= dict.fromkeys(_settle(obj))
             else:
                 self.pending_warnings.collect(obj, document, path)
+            obj, warning = with_annotated_gpus(obj)
+            if warning and warning not in self._unread_gpus:
+                self._unread_gpus[warning] = f"{obj.KIND} {obj.key}"
             if self._is_new(obj, document, path):
                 self.objects.append(obj)
         document.data = None  # messages about later objects only need the places of these
@@ -226,6 +233,8 @@ class _Reading:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self.left_out.items()))
             skipped = Skipped("irrelevant-kind", self.left_out.total(), tuple(sorted(self.left_out)))
             yield ManifestWarning, f"left out, as they have no part in scheduling here: {kinds}", skipped
+        for warning, first in self._unread_gpus.items():
+            yield ManifestWarning, f"{warning} (first: {first})", None
         if self._unknown:
             names = ", ".join(sorted(self._unknown))
             yield UnknownFieldWarning, f"passed over, as ksched has no such fields: {names}", None
