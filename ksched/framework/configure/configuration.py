@@ -19,6 +19,7 @@ from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
 from ksched.documents import Document, described, load_documents, read_documents, validated
 from ksched.errors import InputError
+from ksched.framework.configure.other_tools import refuse_foreign_file
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
@@ -249,6 +250,7 @@ def parse(document: Document) -> ConfigurationSpec:
     if not isinstance(document.data, dict):
         found = "nothing" if document.data is None else described(document.data)
         raise InputError(f"expected a {KIND}, found {found}", where=document.place())
+    refuse_foreign_file(document)
     spec = validated(ConfigurationSpec, document, strict=True)
     if spec.pod_max_backoff_seconds < spec.pod_initial_backoff_seconds:
         raise InputError(
@@ -280,6 +282,8 @@ def read(path: Path) -> Document:
         return found[0][1]
     if malformed:
         raise malformed[0]
+    for document in documents:
+        refuse_foreign_file(document)
     if len(documents) > 1:
         raise InputError(
             f"expected one scheduler configuration, found {len(documents)} documents and none of kind {KIND}",

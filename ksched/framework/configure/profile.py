@@ -6,6 +6,7 @@ The merge of defaults and file and the expansion of ``multiPoint`` follow upstre
 
 from __future__ import annotations
 
+import difflib
 import warnings
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -26,6 +27,7 @@ from ksched.framework.configure.configuration import (
 )
 from ksched.framework.configure.former_points import as_job_policy, move_job_policies
 from ksched.framework.configure.input_files import check_files, file_hashes, located
+from ksched.framework.configure.other_tools import foreign_plugin
 from ksched.framework.configure.plugin_sources import read_source
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
@@ -35,6 +37,7 @@ from ksched.objects.machinery.base import camel
 
 EVERYTHING = "*"
 _PLANNED_NODES = "ksched.framework.jobs.node_limits:PlannedNodes"
+_TYPO_SIMILARITY = 0.75
 _SCORING = ("score", "placementScore")
 
 
@@ -409,13 +412,26 @@ def _without_removed(plugins: PluginSet, point: str, version: Version, where: st
 
 
 def _check_disabled(sets: Mapping[str, PluginSet], known: set[str], where: str | None) -> None:
-    """Reject unknown names under ``disabled``, which are probably typos."""
+    """Check the names under ``disabled``."""
     for point, plugin_set in sets.items():
         for entry in plugin_set.disabled:
             if entry.name in known or entry.name == EVERYTHING or entry.name in registry.registered():
                 continue
-            guess = registry.suggestion(entry.name, [*known, *registry.registered()])
-            raise InputError(f"{point}.disabled names unknown plugin {entry.name!r}{guess}", where=where)
+            _ignore_unless_typo(entry.name, f"{point}.disabled", known, where)
+
+
+def _ignore_unless_typo(name: str, key: str, known: set[str], where: str | None) -> None:
+    """Warn of an absent plugin under a ``key`` where kube-scheduler ignores it. Raise InputError for a likely typo."""
+    names = [*known, *registry.registered(), *registry.SCORING_STRATEGIES]
+    if foreign := foreign_plugin(name, names):
+        text = f"{key} names {name}, {foreign.what}"
+    else:
+        text = f"{key} names unknown plugin {name!r}"
+        of_its_length = [other.lower() for other in names if abs(len(other) - len(name)) <= 2]
+        is_similar = difflib.get_close_matches(name.lower(), of_its_length, cutoff=_TYPO_SIMILARITY)
+        if is_similar or ":" in name:  # a file or module is meant for ksched
+            raise InputError(text + registry.suggestion(name, set(names) - {name}), where=where)
+    warnings.warn(f"{where}: {text}: ignored" if where else f"{text}: ignored", stacklevel=2)
 
 
 def _without_ignored(args: dict[str, dict[str, Any]], extenders: Iterable[ExtenderSpec]) -> dict[str, dict[str, Any]]:
@@ -439,9 +455,7 @@ def _args(
         if name in args:
             raise InputError(f"pluginConfig names {entry.name!r} twice", where=where)
         if name not in names and name not in registry.registered():
-            guess = registry.suggestion(entry.name, [*names, *registry.registered()])
-            raise InputError(
-                f"pluginConfig is for {entry.name!r}, which the profile does not enable{guess}", where=where
-            )
+            _ignore_unless_typo(entry.name, "pluginConfig", names, where)
+            continue
         args[name] = located(classes[name], entry.args, base) if name in classes else dict(entry.args)
     return args

@@ -17,6 +17,7 @@ from pydantic import BaseModel
 from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, validated
 from ksched.errors import InputError, KschedError, PluginError
+from ksched.framework.configure.other_tools import foreign_plugin
 from ksched.framework.configure.plugin_modules import import_module, is_shipped, load_file, plugin_module
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
 from ksched.framework.configure.private_copy import active_copy, originals
@@ -169,6 +170,8 @@ def find(
                 hint=f"write plugins: [{reference}] in a policy; `ksched profile export {reference}` prints it as a "
                 "KubeSchedulerConfiguration",
             )
+        if point is None and family is PLUGINS and (foreign := foreign_plugin(reference, registered())):
+            raise InputError(f"{reference} is {foreign.what}", where=where, hint=foreign.advice)
         if point is None:
             raise InputError(
                 f"unknown plugin {reference!r}{suggestion(reference, [*registered(family), *strategies])}",

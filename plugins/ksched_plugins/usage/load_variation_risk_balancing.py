@@ -12,10 +12,10 @@ from ksched.framework import Cycle
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.usage.trimaran_args import TrimaranArgs
 
 
-class LoadVariationRiskBalancingArgs(PluginArgs):
+class LoadVariationRiskBalancingArgs(TrimaranArgs):
     """The risk of a node is mean + ``safeVarianceMargin`` * deviation ** (1 / ``safeVarianceSensitivity``)."""
 
     safe_variance_margin: float = Field(default=1.0, ge=0)

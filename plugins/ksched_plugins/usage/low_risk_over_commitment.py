@@ -17,14 +17,14 @@ from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import amount
 from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import FloatArray
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.usage.trimaran_args import TrimaranArgs
 
 _LARGEST_VARIANCE = 0.99
 """A fraction of the largest variance possible for a share with this mean."""
 _WEIGHTS = {CPU: 0.5, MEMORY: 0.5}
 
 
-class LowRiskOverCommitmentArgs(PluginArgs):
+class LowRiskOverCommitmentArgs(TrimaranArgs):
     """``smoothingWindowSize``: how many values of usage the metrics server averages. ``riskLimitWeights``: by resource,
     the weight of the risk from limits against the measured risk."""
 

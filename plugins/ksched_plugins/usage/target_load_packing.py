@@ -6,9 +6,10 @@ After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/trimaran
 from __future__ import annotations
 
 from collections import deque
+from typing import Any
 
 import numpy as np
-from pydantic import Field
+from pydantic import Field, field_validator
 
 from ksched.framework import Cycle
 from ksched.objects import CPU, Container, PodSpec
@@ -17,19 +18,32 @@ from ksched.objects.resources import amount
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
 from ksched.units import SECOND
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.usage.trimaran_args import TrimaranArgs
 
 _REPORTED = 60 * SECOND
 """How long after its binding a pod may be missing from its node's metrics."""
 
 
-class TargetLoadPackingArgs(PluginArgs):
+class TargetLoadPackingArgs(TrimaranArgs):
     """``targetUtilization``: percent of a node's CPU. A container without a limit is expected to use
     ``defaultRequestsMultiplier`` times its request, one without either ``defaultRequests``."""
 
     target_utilization: int = Field(default=40, gt=0, lt=100)
     default_requests: dict[str, str] = Field(default={"cpu": "1000m"})
     default_requests_multiplier: float = Field(default=1.5, gt=0)
+
+    @field_validator("default_requests_multiplier", mode="before")
+    @classmethod
+    def _number_in_a_string(cls, value: Any) -> Any:
+        """Accept upstream's type."""
+        return float(value) if isinstance(value, str) else value
+
+    @field_validator("default_requests", mode="before")
+    @classmethod
+    def _quantities_as_strings(cls, requests: Any) -> Any:
+        if not isinstance(requests, dict):
+            return requests
+        return {name: str(value) if type(value) in (int, float) else value for name, value in requests.items()}
 
 
 class TargetLoadPacking:

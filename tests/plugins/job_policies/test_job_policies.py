@@ -12,6 +12,8 @@ import pytest
 import ksched
 from ksched.errors import InputError, PluginError
 from ksched.framework.jobs.planner import Planner
+from ksched.inspection.reopen import equals, find_pod, find_run
+from ksched.inspection.stored import stored_life
 from ksched.testing import PluginContractError, check_plugin
 from ksched_plugins.job_policies.max_min_fairness import max_min_shares
 from ksched_plugins.plugin_args import PluginArgs
@@ -288,6 +290,9 @@ def test_explain_and_life_name_the_job_policy(tmp_path):
     explanation = ksched.explain_run(results, late)
     assert (explanation.decision.node, sum("Fifo" in note for note in explanation.notes)) == ("n0", 2)
     assert str(ksched.life(results, late)).count("Fifo") == 2
+    run = find_run(results, None)
+    stored = stored_life(run, run.rows("pods", equals("pod", find_pod(run, late)[0])))
+    assert [who for _, who, _ in stored[:4]] == ["api-server", "job policy", "job policy", "scheduler"]
 
 
 @pytest.mark.slow

@@ -1,0 +1,73 @@
+"""Configurations of neighbouring tools load, or are named with the next step."""
+
+import json
+
+import pytest
+import yaml
+
+from ksched import load_configuration
+from ksched.errors import InputError
+from ksched.experiments.given_policy import given_policy
+
+VOLCANO = {"actions": "enqueue, allocate", "tiers": [{"plugins": [{"name": "gang"}]}]}
+YUNIKORN = {"partitions": [{"name": "default", "queues": [{"name": "root"}]}]}
+OLDER = {"apiVersion": "kubescheduler.config.k8s.io/v1beta2", "kind": "KubeSchedulerConfiguration", "other": 1}
+
+
+def effective(name, state="enabled", **args):
+    profile = {"plugins": {"score": {state: [{"name": name}]}}, "pluginConfig": [{"name": name, "args": args}]}
+    return load_configuration({"profiles": [profile]}).effective()
+
+
+def config_map(content):
+    return {"apiVersion": "v1", "kind": "ConfigMap", "data": {"conf": yaml.safe_dump(content)}}
+
+
+@pytest.mark.parametrize("name", ["TargetLoadPacking", "LoadVariationRiskBalancing", "LowRiskOverCommitment"])
+def test_trimarans_source_of_metrics_changes_nothing(name):
+    assert effective(name, metricProvider={"type": "Prometheus", "token": "t"}, watcherAddress="w") == effective(name)
+
+
+def test_target_load_packing_takes_upstreams_types():
+    upstream = effective("TargetLoadPacking", defaultRequestsMultiplier="2", defaultRequests={"cpu": 2})
+    assert upstream == effective("TargetLoadPacking", defaultRequestsMultiplier=2, defaultRequests={"cpu": "2"})
+
+
+@pytest.mark.parametrize("name", ["NodeResourcesLeastAllocated", "CapacityScheduling", "AcmeNodeScheduling"])
+def test_an_absent_plugin_may_be_disabled_and_have_arguments(name):
+    with pytest.warns(UserWarning, match=f"{name}.*ignored"):
+        assert effective(name, "disabled", mode="Least") == load_configuration({}).effective()
+
+
+@pytest.mark.parametrize(
+    ("name", "source", "instead"),
+    [
+        ("CapacityScheduling", "scheduler-plugins", "Kueue"),
+        ("NodeResourcesMostAllocated", "no longer", "type: MostAllocated"),
+        ("ImageLocalityWrapped", "kube-scheduler-simulator", "write ImageLocality"),
+    ],
+)
+def test_an_enabled_plugin_of_another_tool_is_named(name, source, instead):
+    with pytest.raises(InputError, match=source) as caught:
+        effective(name)
+    assert instead in caught.value.hint
+
+
+@pytest.mark.parametrize(
+    ("documents", "tool"),
+    [
+        ([VOLCANO], "Volcano"),
+        ([{"kind": "ServiceAccount"}, config_map(VOLCANO)], "Volcano"),
+        ([YUNIKORN], "YuniKorn"),
+        ([{"kind": "List", "items": [config_map(YUNIKORN)]}], "YuniKorn"),
+        ([{"kind": "SimulatorConfiguration", "port": 1}], "kube-scheduler-simulator"),
+        ([{"nodes": [], "schedulerConfig": {}}], "kube-scheduler-simulator"),
+        ([{"kind": "Policy", "predicates": []}], "scheduler Policy"),
+        ([config_map(OLDER)], "v1beta2, an older version"),
+    ],
+)
+def test_a_file_of_another_tool_is_named(tmp_path, documents, tool):
+    path = tmp_path / "other.yaml"
+    path.write_text("\n---\n".join(map(json.dumps, documents)))
+    with pytest.raises(InputError, match=rf"other\.yaml.*does not read.*{tool}"):
+        given_policy(str(path)).source(None).load()
