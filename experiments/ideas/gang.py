@@ -7,6 +7,7 @@ class Gang:
     """Holds pods until so many of their gang have a node."""
 
     name = "Gang"
+    keeps_gangs = True  # in place of Coscheduling
 
     def permit(self, cycle, pod, node_name):
         if pod.gang is None:

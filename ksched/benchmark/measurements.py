@@ -15,7 +15,8 @@ from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.work import WorkBySeed, shortfall
+from ksched.report.analysis.rules import Violation
+from ksched.report.analysis.work import Work, WorkBySeed, shortfall
 from ksched.report.data.results import Results
 from ksched.report.metrics.registry import all_metrics
 
@@ -43,10 +44,15 @@ class Measurements:
     nominal: Sequence[float] = ()
 
     def did_less(self, policy: str, other: str) -> bool:
-        """Return whether a policy completed less work than another."""
+        """Return whether a policy completed less work than another, or broke a rule that the other kept."""
         if math.isnan(self.mean(policy)):  # nothing was served
             return True
         return shortfall(self.work.get(policy, {}), self.work.get(other, {})) is not None
+
+    def violation(self, policy: str, other: str = DEFAULT) -> Violation | None:
+        """Return how a policy broke a rule that another kept, if it did."""
+        gap = shortfall(self.work.get(policy, {}), self.work.get(other, {}))
+        return gap if isinstance(gap, Violation) else None
 
     def mean(self, policy: str) -> float:
         """Return a policy's value over the whole replay, or its mean over the draws."""
@@ -111,9 +117,10 @@ def measure(results: Results, scenario: Scenario, tails: Iterable[str] = ()) -> 
         }
 
     work: dict[str, WorkBySeed] = {}
-    if scenario.needs_equal_work:
-        for policy, workloads in measured.work_by_policy().items():
-            work[policy] = {f"{name}/{seed}": done for name, seeds in workloads.items() for seed, done in seeds.items()}
+    for policy, workloads in measured.work_by_policy().items():
+        work[policy] = {f"{name}/{seed}": done for name, seeds in workloads.items() for seed, done in seeds.items()}
+        if not scenario.needs_equal_work:  # only the rules count
+            work[policy] = {seed: Work(1, 1, rules=done.rules) for seed, done in work[policy].items()}
     measurements = Measurements(values_of(scenario.metric), work)
     if grid.continuous:
         means = {key.policy: mean for key, mean in measured.means().items()}
@@ -136,5 +143,7 @@ def pool(policy: str, scenarios: Iterable[tuple[Measurements, str]]) -> Measurem
 def overall_score(suite: Suite, measurements: Mapping[str, Measurements], policy: str) -> float:
     """Return the geometric mean speed-up over the default profile; NaN unless every scored scenario has one."""
     if not measurements.keys() >= set(suite.scored):
+        return math.nan
+    if any(measured.violation(policy) for measured in measurements.values()):
         return math.nan
     return geometric_mean(measurements[name].speedup(policy) for name in suite.scored)

@@ -117,6 +117,7 @@ def plan_scenario(
         "question": f"{scenario.description} ({suite.title}).",
         "axes": {"policy": {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}},
         "primary": [scenario.metric],
+        "studies": ["quotas"],  # no scenario has any, and those of a candidate must not bind its rivals
     }
     if CANDIDATE in policies:
         keys["focus"] = [CANDIDATE]

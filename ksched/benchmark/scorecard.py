@@ -83,8 +83,14 @@ class Scorecard:
                 figures |= {f"{name}.{key}": value for key, value in own.items()}
         if behind := [name for name, speedup in speedups.items() if math.isnan(speedup)]:
             error = f"the policy completed less work than the default profile in: {', '.join(behind)}"
-            figures |= {"combined_score": 0.0, "error": error}
+            figures |= {"combined_score": 0.0, "error": self._broken_rule() or error}
         return figures
+
+    def _broken_rule(self) -> str:
+        for name, measured in self.measurements.items():
+            if violation := measured.violation(self.policy):
+                return f"the policy broke a rule in {name}: {violation.evidence}"
+        return ""
 
     @cached_property
     def frame(self) -> pd.DataFrame:
@@ -156,6 +162,9 @@ class Scorecard:
             ("Loses to a baseline", lost),
         ):
             yield f"{title}: {', '.join(frame['scenario'][rows].unique()) or 'nowhere'}"
+        if broken := self._broken_rule():
+            yield f"No score: {broken}."
+            return
         if absent := [name for name in self.suite.scored if name not in self.measurements]:
             yield f"No score: it also needs {', '.join(absent)}."
             return

@@ -139,7 +139,7 @@ class Evaluation:
             label, place = ((workload, policy), f" on {workload}") if len(index) > 1 else (policy, "")
             table.attrs.setdefault("less_work", []).append(label)
             if self._results.finished[0].pending_time_meaningful:
-                text = f"{policy} did less work than {other}{place} ({behind}), so its times are not comparable"
+                text = f"{policy} {behind.against(other)}{place} ({behind}), so its times are not comparable"
                 warnings.warn(text, LessWorkWarning, stacklevel=2)
         return table
 

@@ -42,7 +42,7 @@ from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
-from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
+from ksched.result_directory.layout import EXPORTS, RULES, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
@@ -132,6 +132,9 @@ class ExperimentKeys(Options):
         {}, description="axis and value the others are compared with; default: the first policy"
     )
     focus: list[str] = Field([], description="up to three policies under study, with which the report's finding begins")
+    studies: list[str] = Field(
+        [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
+    )
     axes: dict[str, Any] = Field({}, description="axis -> its values: a list, `{range: [first, last]}` or fragments")
     metrics: list[str] = Field([], description="custom metrics: `file.py:function` or `module:function`")
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
@@ -222,6 +225,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
             where=document.where(("name",)),
             hint="use letters, digits, '-', '_' and '.', for example 'weight-sweep'",
         )
+    _known(document, "studies", "rule", top.studies, RULES)
     axes = read_axes(document, top)
     if top.tune is not None:
         axes |= _searched(document, top.tune, axes)

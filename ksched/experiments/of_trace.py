@@ -135,6 +135,8 @@ class _ExperimentWriter:
         yield "baseline: {policy: default}"
         if studied:
             yield f"focus: {_flow(list(studied))}"
+        if study.quotas:
+            yield "studies: [quotas]"
         if study.autoscales:
             yield "primary: [node_hours, job_wait_mean]"
             yield "autoscaling: {recorded: true}"

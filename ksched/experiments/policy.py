@@ -148,16 +148,18 @@ def scheduler_source(
 
 
 def keeping_gangs_whole(source: SchedulerSource, *, one_per_node: bool = False) -> SchedulerSource:
-    """Add gang scheduling to the profiles of ``source`` that have no Permit plugin, and OnePodPerNode if asked to.
+    """Add gang scheduling to the profiles of ``source`` that lack it, and OnePodPerNode if asked to.
 
-    A profile that disables a plugin does not get it.
+    A Permit plugin replaces Coscheduling only if it declares ``keeps_gangs``. A profile that disables a plugin does not
+    get it.
     """
     profiles = []
     for profile, written in zip(source.load().profiles, source.data["profiles"], strict=True):
         plugins = written.get("plugins") or {}
         multi = plugins.get("multiPoint") or {}
         known = {one["name"] for one in multi.get("disabled") or ()} | {each.name for each in profile.plugins()}
-        needed = {GANG_PLUGIN: not profile.points["permit"], ONE_PER_NODE_PLUGIN: one_per_node}
+        keeps_gangs = any(getattr(entry.plugin.cls, "keeps_gangs", False) for entry in profile.points["permit"])
+        needed = {GANG_PLUGIN: not keeps_gangs, ONE_PER_NODE_PLUGIN: one_per_node}
         if added := [name for name in needed if needed[name] and known.isdisjoint((name, name.rpartition(":")[2]))]:
             multi = {**multi, "enabled": [*(multi.get("enabled") or ()), *({"name": name} for name in added)]}
             written = {**written, "plugins": {**plugins, "multiPoint": multi}}

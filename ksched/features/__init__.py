@@ -30,6 +30,7 @@ NAMES = (
     "preemption",
     "control_plane",
     "consolidation",
+    "rules",
 )
 """The features, in the order in which they attach to a cluster."""
 

@@ -17,7 +17,8 @@ refuse what would break the promise. It may keep a :class:`~ksched.tables.Memo`,
 alone. Without it a plugin is called for every pod, which is slower but always correct.
 
 A class with ``only_gangs = True`` promises that its hooks do nothing for a pod that is in no gang, so they may be left
-out for such pods. Subclasses do not inherit the promise.
+out for such pods. Subclasses do not inherit the promise. A Permit plugin with ``keeps_gangs = True`` takes the place of
+Coscheduling, which an experiment otherwise adds for the gangs of its trace.
 """
 
 from __future__ import annotations

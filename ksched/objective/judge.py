@@ -26,14 +26,8 @@ from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import find_name
-from ksched.report.analysis.work import (
-    combined,
-    did_all_work,
-    difference_in_rules,
-    first_shortfall,
-    rules_by_seed,
-    rules_of,
-)
+from ksched.report.analysis.rules import Violation, combined, difference_in_rules, has_rule_tables, rules_of
+from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
 from ksched.report.metrics.registry import all_metrics
@@ -86,7 +80,8 @@ class Judge:
         """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
         plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
-        self._values.add(self._simulate(plan, BASELINE))
+        grid = self._simulate(plan, BASELINE)
+        self._values.add(grid)
         self._check_metric()
         work = self._values.work_by_policy()[BASELINE]
         notes = [note for one in plan.imports.values() for note in one.notes]
@@ -96,7 +91,8 @@ class Judge:
                 "completing more can make it worse; remove the horizon, or maximize completed_jobs"
             )
         rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
-        return pickle.dumps((self._values.with_metrics([]), rules)), notes, list(self._warnings)
+        has_rules = any(map(has_rule_tables, _runs_of(grid)))
+        return pickle.dumps((self._values.with_metrics([]), rules, has_rules)), notes, list(self._warnings)
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -124,6 +120,8 @@ class Judge:
                 output = simulate(replace(planned.spec, plugin_hashes={}), lambda done, total: None)
                 self._warnings |= dict.fromkeys(filter(is_about_plugin, output.warnings))
                 runs += [select_window(InMemoryRun.of(planned.spec, output, cell)) for cell in cells]
+        studies = {"studies": self._problem.keys.get("studies")}
+        runs = [replace(run, experiment=studies) for run in runs]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
         return Grid(results, {"policy": label})
 
@@ -133,11 +131,11 @@ class Judge:
         self._load_metrics()
         keys = self._keys_with(_CANDIDATE, _unpack(candidate, folder))
         grid = self._simulate(self._plan(self._inputs.experiment(keys, _CANDIDATE)), _CANDIDATE)
-        is_complete = all(map(did_all_work, _runs_of(grid)))
-        stored, self._rules = pickle.loads(baseline)
+        stored, self._rules, has_rules = pickle.loads(baseline)
+        needs_work = has_rules or any(has_rule_tables(run) or not did_all_work(run) for run in _runs_of(grid))
         measured: Values = stored.with_metrics(self._metrics)
-        measured.add(grid, per_window=[self._metric], work=not is_complete)
-        self._check_fairness(grid, None if is_complete else measured)
+        measured.add(grid, per_window=[self._metric], work=needs_work)
+        self._check_fairness(grid, measured if needs_work else None)
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
             raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
         values = {
@@ -155,13 +153,15 @@ class Judge:
         return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
 
     def _check_fairness(self, grid: Grid, measured: Values | None) -> None:
-        """Raise InputError if the candidate did less work than the baseline, or did it under other rules."""
+        """Raise InputError if the candidate broke a rule, or did less work or had other rules than the baseline."""
         work = None if measured is None else measured.work_by_policy()
         if work is not None and (behind := first_shortfall(work[_CANDIDATE], work[BASELINE])) is not None:
+            workload, gap = behind
+            hint = "it must complete the jobs that the baseline completes; do not reject or hold a job for ever"
             raise InputError(
-                f"the candidate did less work than the baseline: {behind[1]}",
-                where=behind[0] if len(grid.workloads) > 1 else None,
-                hint="it must complete the jobs that the baseline completes; do not reject or hold a job for ever",
+                f"the candidate {gap.against('the baseline')}: {gap}",
+                where=workload if len(grid.workloads) > 1 else None,
+                hint=None if isinstance(gap, Violation) else hint,
             )
         for workload, other in self._rules.items():
             if not other.victims and other.splits_gpu_shares is not False and other.handover_s is None:

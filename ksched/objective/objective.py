@@ -43,15 +43,15 @@ class Objective:
     """A function from a candidate policy to an :class:`~ksched.objective.Outcome`.
 
     A candidate is a policy as :func:`ksched.evaluate` takes it, a Python file, or source text. It runs in a process of
-    its own. One that fails, exceeds a limit or does less work than the baseline gets the worst value and an error text.
-    This is not a security sandbox: a candidate has your rights.
+    its own. One that fails, exceeds a limit, breaks a rule or does less work than the baseline gets the worst value and
+    an error text. This is not a security sandbox: a candidate has your rights.
 
     Args:
         workload: As for :func:`ksched.evaluate`.
         nodes: Likewise.
         metric: The metric to optimize: a name, or a metric with a direction.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
-        baseline: The policy whose work a candidate must match (default: the default profile).
+        baseline: The policy whose work and quotas a candidate must match (default: the default profile).
         holdout: The number of last seeds that only :attr:`held_out` uses.
         time_limit: The wall-clock time for all runs of a candidate.
         memory_limit: The memory that a candidate's runs may allocate (enforced on Linux).

@@ -11,7 +11,7 @@ kube-scheduler's cache does when a pod is seen before its node.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 import numpy as np
@@ -184,6 +184,8 @@ class NodeTable:
         self._domains: tuple[int, dict[str, Domains]] = (-1, {})
         self._pods: dict[str, dict[str, PlacedPod]] = {}
         self._node_of: dict[str, str] = {}
+        self.on_reserve: Callable[[PodView, int, tuple[int, ...]], None] | None = None
+        """Called with an unbound pod, a row and GPU devices just before the pod is added there, except in a fork."""
         self._fork: Fork | None = None
         self._set_allocatable(np.zeros((len(_FIXED_RESOURCES), capacity), dtype=np.int64))
         self._set_held(np.zeros((_NONZERO + len(_FIXED_RESOURCES), capacity), dtype=np.int64))
@@ -391,6 +393,8 @@ class NodeTable:
         fork = self._fork
         if fork is not None:
             fork.before(node_name)
+        elif self.on_reserve is not None and row is not None and not pod.node_name:
+            self.on_reserve(pod, row, devices)
         self._node_of[uid] = node_name
         on_node = self._pods.get(node_name)
         if on_node is None:
@@ -424,7 +428,7 @@ class NodeTable:
 
     def add_pods(self, pods: Sequence[PodView], rows: list[int]) -> None:
         """Do :meth:`add_pod` for current views of new pods that share their spec, given the rows of their nodes."""
-        if not self._holds_only_resources(pods[0].info):
+        if self.on_reserve is not None or not self._holds_only_resources(pods[0].info):
             for pod, row in zip(pods, rows, strict=True):
                 self.add_pod(pod, self.node_names[row])
             return

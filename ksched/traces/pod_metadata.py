@@ -130,6 +130,12 @@ def gang_count(trace: Trace) -> int:
     return int((column(trace.workloads, "gang_min") > 1).sum())
 
 
+def has_pod_key(trace: Trace, key: str) -> bool:
+    """Return whether some pod may have a label or an annotation with this key."""
+    parts = [*trace.workloads.column("source_meta").chunks, *trace.pods.column("metadata").chunks]
+    return any(pc.any(pc.match_substring(part.dictionary, f'"{key}"')).as_py() for part in parts)
+
+
 class _Texts:
     """A dictionary column: ``values[codes[row]]``, None where null."""
 

@@ -18,6 +18,7 @@ import optuna
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
+from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import WorkBySeed, first_shortfall
 from ksched.report.metrics.registry import Metric
 
@@ -29,7 +30,8 @@ _DIGITS = 4
 class Trial:
     """Values that were tried, and per goal the mean difference to the baseline; NaN where there was no result.
 
-    ``work`` is what its runs did, by workload; ``less_work`` says that this is less than the baseline did.
+    ``work`` is what its runs did, by workload; ``less_work`` says that this is less than the baseline did, or
+    that they broke a rule. ``violation`` then says how.
     """
 
     number: int
@@ -37,6 +39,7 @@ class Trial:
     differences: tuple[float, ...]
     less_work: bool = False
     work: Mapping[str, WorkBySeed] = field(default_factory=dict, repr=False)
+    violation: Violation | None = None
 
 
 Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]

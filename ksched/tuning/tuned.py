@@ -24,6 +24,7 @@ from ksched.report.analysis.comparison import compare
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key, find_name
+from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
@@ -230,6 +231,8 @@ class _Tuning:
         best = search.best()
         rejected = sum(trial.less_work for trial in search.trials)
         less_work = f"{rejected} of {self.number} trials did less work than {self.experiment.baseline['policy']}"
+        if violation := next((trial.violation for trial in search.trials if trial.violation), None):
+            less_work += f" or broke a rule ({violation})"
         if rejected and not best:
             raise InputError(
                 f"no trial can be chosen: {less_work}",
@@ -280,8 +283,9 @@ class _Tuning:
             differences = tuple(
                 measured.credited(name, baseline, self.metrics[goal], part) for goal, part in self.goals
             )
-            less_work = first_shortfall(work[name], work[baseline]) is not None
-            found.append(Trial(number, values, differences, less_work, work[name]))
+            _, gap = first_shortfall(work[name], work[baseline]) or ("", None)
+            violation = gap if isinstance(gap, Violation) else None
+            found.append(Trial(number, values, differences, gap is not None, work[name], violation))
         return found
 
     def _finish(self, trials: Sequence[Trial]) -> pd.DataFrame:

@@ -109,9 +109,9 @@ def handover(seconds, **args):
     return {"args": {"Kueue": {"handoverSeconds": seconds, **args}}}
 
 
-def compared(other, jobs=4):
+def compared(other, jobs=4, **keys):
     trace = history(FLAVOR, LOCAL, queue(), queues=["default"] * jobs)
-    return ksched.evaluate({"default": handover(2), "other": other}, trace, jobs=1).comparison
+    return ksched.evaluate({"default": handover(2), "other": other}, trace, jobs=1, **keys).comparison
 
 
 def test_a_single_job_is_counted_in_the_singular():
@@ -129,7 +129,7 @@ def test_a_policy_cannot_win_by_a_shorter_handover():
 
 
 def test_a_policy_without_kueue_is_comparable_with_a_warning():
-    comparison = compared({"disable": ["Kueue"]})
+    comparison = compared({"disable": ["Kueue"]}, studies=["quotas"])
     assert comparison.frame["comparable"].all()
     assert "Under other, jobs also save the 2 s" in rule_warnings(comparison)[0]
 

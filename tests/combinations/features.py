@@ -317,6 +317,11 @@ def no_gang_plugin(s, rng):
     s.policy["disable"] = ["Coscheduling"]
 
 
+@feature(0.5, needs="no_gang_plugin")
+def studies(s, rng):
+    """``Scenario.write`` adds the key."""
+
+
 @feature(0.3, needs="gang_scheduling")
 def topology(s, rng):
     s.enable("TopologyPlacementGenerator", topologyKey=RACK)

@@ -214,6 +214,18 @@ def verdicts(runs: list[Observed], comparison):
             yield f"the rival completed less work, but is better in {row.metric}"
 
 
+def rules(runs: list[Observed], comparison):
+    """The report finds no broken rule, unless the policy lacks its plugin and the experiment does not study it."""
+    scenario = runs[0].scenario
+    may_split = scenario.has("no_gang_plugin") and not scenario.has("studies")
+    for seeds in comparison.work.values():
+        violations = (violation for work in seeds.values() for violation in work.rules.violations)
+        for violation in violations:
+            may_span = any(work.rules.splits_gpu_shares for work in seeds.values())
+            if not {"gangs": may_split, "gpu-devices": may_span}.get(violation.rule):
+                yield violation.evidence
+
+
 def _completed(run: Observed) -> set[str]:
     return {name for name, job in run.jobs.items() if job["state"] == "completed"}
 
@@ -235,4 +247,4 @@ def _differences(prefix: str, actual: dict, expected: dict):
 
 
 RUN_INVARIANTS = (node_capacity, placement, work, quotas, gangs, racks, submissions, completion, tables, metrics)
-COMPARISON_INVARIANTS = (paired_differences, verdicts)
+COMPARISON_INVARIANTS = (paired_differences, verdicts, rules)

@@ -144,6 +144,8 @@ class Scenario:
         }
         if self.rival is not None:
             experiment["focus"] = ["rival"]
+        if self.has("studies"):
+            experiment["studies"] = ["gangs"]
         if self.windowed:
             axes["seed"] = [1]
             experiment["trace"]["replicates"] = {"starts": ["0s"], "length": f"{WINDOW_S}s", "separate": True}

@@ -102,6 +102,9 @@ BUGS = {
         "ksched.report.data.results.RunTables.limited_to",
         lambda original, run, kept: run,
     ),
+    "latency counts as a split gang": Bug(
+        "rules", "gangs apiserver_latency", "ksched.report.analysis.rules._binding_lag_us", lambda original, run: 0
+    ),
     "less work may win": Bug(
         "verdicts", "rival_refusing_work", "ksched.report.analysis.comparison.shortfall", do_nothing
     ),

@@ -1,4 +1,4 @@
-"""The rule adds nothing to a report; :mod:`ksched.report.analysis.work` detects runs under different rules."""
+"""The rule adds nothing to a report; :mod:`ksched.report.analysis.rules` detects runs under different rules."""
 
 from __future__ import annotations
 

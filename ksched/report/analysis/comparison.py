@@ -44,10 +44,11 @@ from ksched.report.analysis.primary import (
     named_primary,
 )
 from ksched.report.analysis.recorded import beside_recorded
+from ksched.report.analysis.rules import difference_in_rules
 from ksched.report.analysis.work import (
-    Shortfall,
+    Gap,
     WorkBySeed,
-    difference_in_rules,
+    gaps_to_others,
     rules_by_seed,
     shortfall,
 )
@@ -221,11 +222,9 @@ class Comparison:
         kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
-    def shortfalls(self, policy: str, workload: str) -> dict[str, Shortfall]:
-        """Map each policy that did more work than this one to the gap. A policy with any is never named the winner."""
-        own = self.work.get((policy, workload), {})
-        gaps = {other: shortfall(own, self.work.get((other, workload), {})) for other in self.policies}
-        return {other: gap for other, gap in gaps.items() if gap}
+    def shortfalls(self, policy: str, workload: str) -> dict[str, Gap]:
+        """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any bars a win."""
+        return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies})
 
     @cached_property
     def _rows(self) -> dict[tuple[str, str, str, str], dict[str, Any]]:
@@ -558,8 +557,8 @@ def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, b
             continue
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gaps[favoured] is None
-        if not row["comparable"]:
-            row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} did less work"]))
+        if not row["comparable"] and (gap := gaps[favoured]):
+            row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))
             if row["verdict"] in ("better", "worse"):
                 row["verdict"] = INCOMPARABLE
 

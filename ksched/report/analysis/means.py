@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
-from ksched.report.analysis.work import Shortfall, Work, WorkMeter, shortfall
+from ksched.report.analysis.work import Gap, Work, WorkMeter, gaps_to_others
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric
 
@@ -124,14 +124,12 @@ class Values:
                 found[policy][workload] = done
         return found
 
-    def shortfalls(self) -> Iterator[tuple[str, str, str, Shortfall]]:
-        """Yield (workload, policy, other policy, shortfall) for each policy that did less work than some other."""
+    def shortfalls(self) -> Iterator[tuple[str, str, str, Gap]]:
+        """Yield (workload, policy, other policy, shortfall) for each policy that cannot win against some other."""
         for workload, policies in self.work().items():
-            for policy, own in policies.items():
-                for other, theirs in policies.items():
-                    if (behind := shortfall(own, theirs)) is not None:
-                        yield workload, policy, other, behind
-                        break
+            for policy in policies:
+                if gaps := gaps_to_others(policy, policies):
+                    yield workload, policy, *next(iter(gaps.items()))
 
 
 def _defined(metrics: Iterable[Metric], tables: RunTables) -> Iterator[tuple[tuple[str, str], float]]:

@@ -1,15 +1,12 @@
-"""Decide whether two policies are comparable: neither did less work, and both ran under the same rules.
+"""Decide whether a policy may win against another: it did no less work, and broke no rule that the other kept.
 
-A policy that did less work is never named the winner (docs/background/statistics.md). Reports and ``ksched tune`` both
-apply that through :func:`shortfall`. An experiment without ``on_preemption`` allows different rules. They are read
-from the tables, so that results of every release are checked.
+Reports, objectives, searches and scorecards all apply that through :func:`shortfall` (docs/background/statistics.md).
 """
 
 from __future__ import annotations
 
-import json
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from statistics import fmean
 from typing import Any, NamedTuple
 
@@ -18,116 +15,12 @@ import pandas as pd
 
 from ksched.accounting import states
 from ksched.accounting.arrays import floats, ints, is_in
+from ksched.report.analysis.rules import Quotas, Rules, Violation, broken_rule, combined, quotas_of, rules_of
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, Run, RunTables, last_attempts
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import Scale
-
-KEY = "on_preemption"
-DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
-"""The note of a comparison that this makes incomparable."""
-HANDOVER = "handoverSeconds"
-"""An argument of the plugin Kueue. It models a delay of the cluster, so no policy may gain by its own value."""
-DIFFERENT_HANDOVERS = f"ran under different rules: give them the same {HANDOVER}"
-_SELECTORS = ("kind", "queue", "labels")
-
-
-class Rules(NamedTuple):
-    """The rules under which a policy ran.
-
-    Attributes:
-        settings: The keys that price a preemption. Runs that differ in them were meant to.
-        victims: What became of preempted pods: ``resume``, ``restart`` or both. Empty if the experiment decided it.
-        splits_gpu_shares: Whether a share of a GPU could be spread over devices; None if no pod asked for one.
-        handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
-    """
-
-    settings: str = ""
-    victims: frozenset[str] = frozenset()
-    splits_gpu_shares: bool | None = None
-    handover_s: float | None = None
-
-
-def rules_of(run: RunTables) -> Rules:
-    """Read the rules that applied in a run."""
-    cluster = run.run.config.get("cluster") or {}
-    overheads, checkpoints = cluster.get("job_overheads"), (cluster.get("faults") or {}).get("checkpoints") or ()
-    is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
-    victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
-    settings = json.dumps([overheads, checkpoints], sort_keys=True)
-    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run))
-
-
-def combined(runs: Iterable[Rules]) -> Rules:
-    """Merge the rules of one policy's replicates."""
-    merged = Rules()
-    for rules in runs:
-        splits = merged.splits_gpu_shares if rules.splits_gpu_shares is None else rules.splits_gpu_shares
-        merged = Rules(rules.settings, merged.victims | rules.victims, splits, rules.handover_s)
-    return merged
-
-
-def preempt_differently(a: Rules, b: Rules) -> bool:
-    """Test whether both sides preempted, and their victims fared differently under the same settings."""
-    return a.settings == b.settings and bool(a.victims and b.victims) and a.victims != b.victims
-
-
-def difference_in_rules(a: Rules, b: Rules) -> str:
-    """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
-    if preempt_differently(a, b):
-        return DIFFERENT_RULES
-    if None not in (a.handover_s, b.handover_s) and a.handover_s != b.handover_s:
-        return DIFFERENT_HANDOVERS
-    return ""
-
-
-def _handover_s(run: RunTables) -> float | None:
-    profiles = (run.run.config.get("policy") or {}).get("profiles") or ()
-    entries = (entry for profile in profiles for entry in profile.get("pluginConfig") or ())
-    values = (entry["args"].get(HANDOVER) for entry in entries)
-    return min((float(value) for value in values if isinstance(value, int | float)), default=None)
-
-
-def _covers_all_jobs(checkpoints: Mapping[str, Any]) -> bool:
-    return checkpoints.get("share", 1) == 1 and not any(map(checkpoints.get, _SELECTORS))
-
-
-def _victims(run: RunTables, *, has_overheads: bool) -> frozenset[str]:
-    pods = run.pods[run.pods["outcome"] == "preempted"] if run.run.pending_time_meaningful else run.pods[:0]
-    if not len(pods):
-        return frozenset()
-    # A service has no work to lose.
-    pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
-    useful, wasted = (pods[name].to_numpy(dtype=np.float64, na_value=0) > 0 for name in ("useful_s", "wasted_s"))
-    # Overheads are wasted work too, but with them every job that a job policy stops resumes.
-    resumed = _stopped_by_job_policy(run, pods) & (useful | wasted if has_overheads else useful & ~wasted)
-    return frozenset(rule for rule, some in (("resume", resumed), ("restart", wasted & ~resumed)) if some.any())
-
-
-def _stopped_by_job_policy(run: RunTables, pods: pd.DataFrame) -> Any:
-    """Mark the pods whose job a job policy stopped while they had a node."""
-    events = run.optional("job_events")
-    if events is None:
-        return np.zeros(len(pods), dtype=np.bool_)
-    events = events[events["action"].isin(["suspend", "migrate", "resize"])]
-    stops = pd.DataFrame({"job": events["job"].astype(str), "stop": events["t_us"].astype(np.int64)})
-    begins = pods["t_scheduled_us"].to_numpy(dtype=np.int64, na_value=0)
-    ends = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)
-    stays = pd.DataFrame({"job": pods["job"].astype(str).to_numpy(), "end": ends}).astype({"job": stops["job"].dtype})
-    stays = stays.sort_values("end")
-    latest = pd.merge_asof(stays, stops.sort_values("stop"), left_on="end", right_on="stop", by="job")["stop"]
-    return latest.set_axis(stays.index).sort_index().to_numpy(dtype=np.float64) >= begins
-
-
-def _splits_gpu_shares(run: RunTables) -> bool | None:
-    config = run.run.config
-    if (config.get("replay") or {}).get("gpus") == "claims" or not (run.replicas["gpu_milli"] % 1000).any():
-        return None
-    profiles = (config.get("policy") or {}).get("profiles") or ()
-    filters = {plugin["name"] for profile in profiles for plugin in profile["plugins"]["filter"]["enabled"]}
-    return "GpuShare" not in filters if filters else None
-
 
 TOLERANCE = 0.01
 """Relative difference below which two volumes of work count as equal."""
@@ -185,17 +78,32 @@ class Shortfall(NamedTuple):
     share: float
     other_share: float
 
+    @property
+    def fault(self) -> str:
+        """What the policy did, in a few words."""
+        return "did less work"
+
+    def against(self, other: str) -> str:
+        """Say what the policy did, compared with another."""
+        return f"{self.fault} than {other}"
+
     def __str__(self) -> str:
         digits = max(1, math.ceil(-math.log10(100 * (self.other_share - self.share))))
         shown = Scale(0.01, digits, "%")
         return f"{shown.value(self.share)} vs {shown.value(self.other_share)} of the {_MEASURES[self.measure]}"
 
 
-def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
-    """Return how a policy did less work than another on average over their common seeds, or None if it did not."""
+Gap = Shortfall | Violation
+"""A reason why a policy cannot win against another."""
+
+
+def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Gap | None:
+    """Return a rule that only this policy broke, or how it did less work on average over the common seeds, or None."""
     seeds = [seed for seed in mine if seed in other]
     if not seeds:
         return None
+    if violation := broken_rule(rules_by_seed(mine), rules_by_seed(other)):
+        return violation
     a, b = (_mean([side[seed] for seed in seeds]) for side in (mine, other))
     if a.volume < b.volume * (1 - TOLERANCE):
         return Shortfall(a.resource or "work", a.volume, b.volume)
@@ -210,8 +118,18 @@ def shortfall(mine: WorkBySeed, other: WorkBySeed) -> Shortfall | None:
     return Shortfall("uptime", a.uptime, b.uptime) if a.has_less_uptime(b) else None
 
 
+def gaps_to_others(policy: str, work: Mapping[str, WorkBySeed]) -> dict[str, Gap]:
+    """Return a policy's :func:`shortfall` against each of the policies, of which the first is the baseline.
+
+    Nobody has to match the work of a policy that broke one of the baseline's rules.
+    """
+    rules = rules_by_seed(next(iter(work.values())))
+    rivals = [other for other in work if not broken_rule(rules_by_seed(work[other]), rules)]
+    return {other: gap for other in rivals if (gap := shortfall(work.get(policy, {}), work[other]))}
+
+
 def did_all_work(run: Run, *, only_services: bool = False) -> bool:
-    """Return True if a run cannot have a :func:`shortfall` against any other. False proves nothing.
+    """Return True if a run cannot have done less work than any other. False proves nothing.
 
     That holds if every job completed, and every service had its first pod for nearly all of its lifetime.
     """
@@ -224,8 +142,8 @@ def did_all_work(run: Run, *, only_services: bool = False) -> bool:
     return run.pending_time_meaningful and bool(done.all())
 
 
-def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Shortfall] | None:
-    """Return the first workload on which a policy did less work than another, with the shortfall."""
+def first_shortfall(mine: Mapping[str, WorkBySeed], other: Mapping[str, WorkBySeed]) -> tuple[str, Gap] | None:
+    """Return the first workload on which a policy has a :func:`shortfall` against another, with that."""
     behind = ((workload, shortfall(work, other.get(workload, {}))) for workload, work in mine.items())
     return next(((workload, found) for workload, found in behind if found is not None), None)
 
@@ -242,12 +160,16 @@ def _mean(runs: list[Work]) -> Work:
 
 
 class WorkMeter:
-    """Measures the runs of one workload and seed together, so that a replica weighs the same under every policy."""
+    """Measures the runs of one workload and seed together, so that a replica weighs the same under every policy.
+
+    The first run is the baseline's. Its quotas apply to all.
+    """
 
     def __init__(self) -> None:
         self._replicas: dict[str, pd.DataFrame] = {}
         self._timed: dict[str, bool] = {}
         self._rules: dict[str, Rules] = {}
+        self._quotas: Quotas | None = None
         self._capacity: dict[str, float] = {}
 
     def add(self, policy: str, run: RunTables) -> None:
@@ -271,7 +193,9 @@ class WorkMeter:
         keys = pd.util.hash_pandas_object(replicas[REPLICA_KEY], index=False, categorize=False).to_numpy()
         self._replicas[policy] = pd.DataFrame({name: np.asarray(values) for name, values in columns.items()}, keys)
         self._timed[policy] = timed
-        self._rules[policy] = rules_of(run)
+        if not self._rules:
+            self._quotas = quotas_of(run)
+        self._rules[policy] = rules_of(run, self._quotas)
         self._capacity = mean_capacity(run) | self._capacity
 
     def measure(self) -> dict[str, Work]:

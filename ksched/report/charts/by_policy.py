@@ -168,7 +168,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     elif workload in comparison.resampled:
         caption = "Dot: one draw; bar: the trace itself."
     if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
-        caption += f" {listed(behind)} did less work."
+        caption += f" {listed(behind)} did less work or broke a rule."
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_RUN_PANELS})]
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.work import DIFFERENT_HANDOVERS, DIFFERENT_RULES
+from ksched.report.analysis.rules import BROKE_A_RULE, DIFFERENT_HANDOVERS, DIFFERENT_RULES
 from ksched.report.page.headlines import cell, headline_columns
 from ksched.report.page.leaders import is_contradicted, whole_row
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
@@ -53,7 +53,8 @@ def qualified(comparison: Comparison, row: Row) -> str:
     for note in (DIFFERENT_RULES, DIFFERENT_HANDOVERS):
         if note in row["note"]:
             return f"{text} ({note})"
-    return f"{text} ({'the baseline' if _for_the_worse(row) else 'but it'} did less work)"
+    fault = BROKE_A_RULE if BROKE_A_RULE in row["note"] else "did less work"
+    return f"{text} ({'the baseline' if _for_the_worse(row) else 'but it'} {fault})"
 
 
 def whole_note(comparison: Comparison, row: Row) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,6 +12,7 @@ from ksched import features
 from ksched.report.analysis import diagnosis
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.grid import joined
+from ksched.report.analysis.rules import Violation
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.evidence import evidence, qualified, resolution, trade_off, whole_note
 from ksched.report.page.focus import focus_finding
@@ -111,7 +112,8 @@ def finding(comparison: Comparison) -> str:
 def main_finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     focus = "" if rule_conflict(comparison) else focus_finding(comparison)
-    for module in () if comparison.declared else features.modules("report"):
+    is_unfair = any(_broke_a_rule(comparison, comparison.policies, workload) for workload in comparison.workloads)
+    for module in () if comparison.declared or is_unfair else features.modules("report"):
         if hasattr(module, "finding") and (own := module.finding(comparison)):
             return f"{focus} {own}".strip()
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
@@ -125,8 +127,9 @@ def main_finding(comparison: Comparison) -> str:
 
 
 def less_work_sentences(comparison: Comparison) -> list[str]:
-    """Report which policies did less work than another, and by how much."""
+    """Report which policies broke a rule or did less work than another, and by how much."""
     sentences = {}
+    violations = []
     for policy in comparison.policies:
         # A policy that placed no pod has a sentence of its own.
         workloads = [
@@ -138,13 +141,21 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
             continue
         other, gap = next(iter(comparison.shortfalls(policy, workloads[0]).items()))
         scope = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
+        if isinstance(gap, Violation):
+            violations.append(f"{policy} {gap.against(other)}{scope} ({gap}).")
+            continue
         more = f", and less than another policy on {len(workloads) - 1} more" if len(workloads) > 1 else ""
         sentences[policy] = f"{policy} did less work than {other}{scope} ({gap}){more}."
     if len(sentences) <= _MOST_EXPLAINED:
-        return list(sentences.values())
+        return [*violations, *sentences.values()]
     first, *rest = sentences
     names = listed(rest) if len(rest) <= _MOST_LISTED else f"{len(rest)} more policies"
-    return [sentences[first], f"{names} also did less work than another policy."]
+    return [*violations, sentences[first], f"{names} also did less work than another policy."]
+
+
+def _broke_a_rule(comparison: Comparison, policies: Sequence[str], workload: str) -> bool:
+    gaps = (gap for policy in policies for gap in comparison.shortfalls(policy, workload).values())
+    return any(isinstance(gap, Violation) for gap in gaps)
 
 
 def _contradictions(comparison: Comparison) -> list[str]:
@@ -211,11 +222,15 @@ def _answer(comparison: Comparison) -> str:
     name = column_name(comparison, column)
     if ahead is None:
         if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
+            if _broke_a_rule(comparison, comparison.policies, workload):
+                return "No winner: each policy broke a rule, or left work undone that another did."
             return "No winner: each policy left work undone that another did."
         rows = [cell(comparison, p, workload, column) for p in comparison.policies[1:]]
         wording = [f"{row['policy']}: {_with_caveat(comparison, row)}" for row in rows if row is not None]
         return f"{'. '.join(wording)}." if wording else f"No winner: {name} is not defined under two policies."
     if comparison.baseline in ahead.excluded:
+        if _broke_a_rule(comparison, [comparison.baseline], workload):
+            return f"No winner in {name}: the value of {comparison.baseline} comes with a broken rule."
         return f"No winner in {name}: the value of {comparison.baseline} comes with less work."
     if ahead.overtakers:
         beats = _better(comparison, workload, column)
@@ -239,7 +254,8 @@ def _baseline_ahead(comparison: Comparison, column: Column, ahead: Leaders) -> s
     baseline, name = comparison.baseline, column_name(comparison, column)
     wording = f"No policy does better than {baseline} in {name}"
     if ahead.excluded:
-        wording += " without doing less work"
+        is_unfair = any(_broke_a_rule(comparison, ahead.excluded, workload) for workload in comparison.workloads)
+        wording += " within the rules" if is_unfair else " without doing less work"
     level = [p for p in (ahead.best, *ahead.equal) if p != baseline]
     if level:
         wording += f"; {listed(level)} {'does' if len(level) == 1 else 'do'} equally well"

@@ -11,7 +11,8 @@ import pandas as pd
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
 from ksched.report.analysis.primary import leading_metrics
-from ksched.report.analysis.work import HANDOVER, KEY, TOLERANCE, Rules, preempt_differently, rules_by_seed
+from ksched.report.analysis.rules import HANDOVER, KEY, Rules, preempt_differently
+from ksched.report.analysis.work import TOLERANCE, rules_by_seed
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import is_all_resampled, ordered

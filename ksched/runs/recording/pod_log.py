@@ -91,6 +91,8 @@ class PodLog:
         self._row: dict[str, int] = {}
         self.cut_off: set[tuple[str, int]] = set()
         """Workload and index of pods whose run time is censored in the trace."""
+        self.on_add: list[Callable[[Sequence[PodView]], None]] = []
+        """Called with the pods that were created."""
         self.pending = 0
         """Pods that exist and have no node."""
         self.running = 0
@@ -121,6 +123,8 @@ class PodLog:
             self._row[pod.uid] = row
             self._t_create.append(t_us)
             row += 1
+        for observe in self.on_add:
+            observe(pods)
         self._unwritten += pods
         self._count = row
         self.pending += row - first

@@ -82,6 +82,7 @@ class Coscheduling:
     name = "Coscheduling"
     Args = CoschedulingArgs
     skips_hopeless_groups = True
+    keeps_gangs = True
     only_gangs = True
     passes_whole_gangs = True
     """A complete gang whose pods all find nodes is bound in order. It learns of such pods from ``objects.gangs``."""

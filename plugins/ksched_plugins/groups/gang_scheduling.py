@@ -40,6 +40,7 @@ class GangScheduling:
     """
 
     name = "GangScheduling"
+    keeps_gangs = True
 
     def __init__(self) -> None:
         self._objects = Listers()

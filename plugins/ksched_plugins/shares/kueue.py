@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from itertools import chain
 
@@ -22,7 +22,7 @@ from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
 from ksched_plugins.shares.kueue_topology import TopologyAssignments
 from ksched_plugins.shares.lenders import Lenders
-from ksched_plugins.shares.quota import PodSet, Workload
+from ksched_plugins.shares.quota import PodSet, Workload, upper_limits
 
 _OWNER_PATIENCE_S = 5
 """How long a pod waits for its owner to be seen, which may name a queue."""
@@ -410,6 +410,15 @@ class Kueue:
         return changed
 
     # -- quotas ---------------------------------------------------------------------------------------------
+
+    def queue_of(self, pod: PodView) -> str | None:
+        """Return the name of the ClusterQueue whose quota a pod needs."""
+        submission = self._submissions.of(pod)
+        return None if submission is None or submission.queue is None else submission.queue.name
+
+    def limits(self, resource: str) -> Iterator[tuple[str, list[str], int]]:
+        """Yield the limits of a resource, against which reports check all policies."""
+        return upper_limits(self._queues.values(), resource)
 
     def _pod_set(self, pod: PodView, job: KueueJob) -> PodSet:
         """Return a pod's requests and usable flavors. A pod that has a node can use only the flavors of that node."""

@@ -258,4 +258,23 @@ class Cohort:
         return self.lent(resource) - used
 
 
+def upper_limits(queues: Iterable[ClusterQueue], resource: str) -> Iterator[tuple[str, list[str], int]]:
+    """Yield the title of each queue and cohort, its queues, and the most of a resource that they can hold together."""
+    members: dict[str, list[str]] = {}
+    totals: dict[str, int] = {}
+    for queue in queues:
+        keys = [key for key in queue.quotas if resource_of(key) == resource]
+        if not keys:
+            continue
+        yield f"queue {queue.name}", [queue.name], sum(map(queue.most, keys))
+        if (cohort := queue.cohort) is not None:
+            if cohort.name not in members:
+                members[cohort.name] = []
+                totals[cohort.name] = cohort.lent_in_all_flavors(resource)
+            members[cohort.name].append(queue.name)
+            totals[cohort.name] += sum(queue.quota(key).kept for key in keys)
+    for name, total in totals.items():
+        yield f"cohort {name}", members[name], total
+
+
 _NOTHING = Quota(0)

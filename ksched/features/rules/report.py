@@ -1,0 +1,11 @@
+"""The feature has no section; :mod:`ksched.report.analysis.rules` reads its tables."""
+
+from __future__ import annotations
+
+from ksched.report.analysis.comparison import Comparison
+
+METRICS = ()
+
+
+def section(comparison: Comparison, workload: str) -> None:
+    """Return no section."""

@@ -1,0 +1,23 @@
+recorded:
+  violations:
+    row: "One row for each pod and each rule that its placement broke, if there are any."
+    columns:
+      t_us: [time, "When the pod was bound."]
+      pod: [text, "Namespace and name."]
+      node: [text, "The node it was bound to."]
+      rule: [text, "`constraints`, `gpu-devices` or `topology`; in a snapshot also `gangs`."]
+      reason: [text, "What ruled the node out."]
+
+  quotas:
+    row: "One row for each limit and each queue that it covers. Requires `Kueue`, or a timed history with its queues."
+    columns:
+      owner: [text, "The ClusterQueue or cohort that has the limit."]
+      queue: [text, "A ClusterQueue whose pods count towards it."]
+      resource: [text, "`cpu_milli`, `memory_b`, `gpu_milli` or `pods`."]
+      limit: [integer, "The most that those pods may request together, in all flavors and with borrowing."]
+
+  job_queues:
+    row: "One row for each job that needs quota. Requires the same."
+    columns:
+      job: [text, "As in `jobs`."]
+      queue: [text, "Its ClusterQueue."]

@@ -1,0 +1,334 @@
+"""Read from a run's tables which rules it ran under, and which of the experiment's rules it broke.
+
+See docs/background/statistics.md. Results of every release are checked, as far as they have the tables.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+import pandas as pd
+
+from ksched.accounting import states
+from ksched.report.data.job_classes import positions
+from ksched.report.data.results import Run, RunTables, is_among
+from ksched.result_directory.layout import CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+
+Floats = npt.NDArray[np.float64]
+
+KEY = "on_preemption"
+DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
+"""The note of a comparison that this makes incomparable."""
+HANDOVER = "handoverSeconds"
+"""An argument of the plugin Kueue. It models a delay of the cluster, so no policy may gain by its own value."""
+DIFFERENT_HANDOVERS = f"ran under different rules: give them the same {HANDOVER}"
+BROKE_A_RULE = "broke a rule"
+_SELECTORS = ("kind", "queue", "labels")
+_GRACE_US = 60e6
+"""The time that a cluster gets to bind or stop the rest of a gang. It is Coscheduling's default timeout."""
+_MISPLACED = {
+    GANGS: "without a quorum",
+    CONSTRAINTS: "against a hard constraint",
+    GPU_DEVICES: "without a fitting GPU device",
+    TOPOLOGY: "outside a required topology domain",
+}
+_UNITS = {"cpu_milli": (1000, "CPUs"), "memory_b": (2**30, "GiB"), "gpu_milli": (1000, "GPUs"), "pods": (1, "pods")}
+
+
+class Violation(NamedTuple):
+    """A rule that a run broke, as ``studies`` names it, and what happened."""
+
+    rule: str
+    evidence: str
+
+    @property
+    def fault(self) -> str:
+        """What the policy did, in a few words."""
+        return BROKE_A_RULE
+
+    def against(self, other: str) -> str:
+        """Say what the policy did, compared with another."""
+        return f"{self.fault} that {other} kept"
+
+    def __str__(self) -> str:
+        return f"{self.evidence}; `studies: [{self.rule}]` allows that"
+
+
+class Quotas(NamedTuple):
+    """The result tables ``quotas`` and ``job_queues``."""
+
+    limits: pd.DataFrame
+    jobs: pd.DataFrame
+
+
+class Rules(NamedTuple):
+    """The rules under which a policy ran.
+
+    Attributes:
+        settings: The keys that price a preemption. Runs that differ in them were meant to.
+        victims: What became of preempted pods: ``resume``, ``restart`` or both. Empty if the experiment decided it.
+        splits_gpu_shares: Whether a share of a GPU could be spread over devices; None if no pod asked for one.
+        handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
+        violations: The rules that it broke, except those that the experiment studies.
+    """
+
+    settings: str = ""
+    victims: frozenset[str] = frozenset()
+    splits_gpu_shares: bool | None = None
+    handover_s: float | None = None
+    violations: tuple[Violation, ...] = ()
+
+
+def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
+    """Read the rules that applied in a run, and check it against the workload's rules and these ``quotas``."""
+    cluster = run.run.config.get("cluster") or {}
+    overheads, checkpoints = cluster.get("job_overheads"), (cluster.get("faults") or {}).get("checkpoints") or ()
+    is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
+    victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
+    settings = json.dumps([overheads, checkpoints], sort_keys=True)
+    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run), _violations(run, quotas))
+
+
+def combined(runs: Iterable[Rules]) -> Rules:
+    """Merge the rules of one policy's replicates."""
+    merged = Rules()
+    for rules in runs:
+        splits = merged.splits_gpu_shares if rules.splits_gpu_shares is None else rules.splits_gpu_shares
+        merged = Rules(
+            rules.settings,
+            merged.victims | rules.victims,
+            splits,
+            rules.handover_s,
+            merged.violations + rules.violations,
+        )
+    return merged
+
+
+def preempt_differently(a: Rules, b: Rules) -> bool:
+    """Test whether both sides preempted, and their victims fared differently under the same settings."""
+    return a.settings == b.settings and bool(a.victims and b.victims) and a.victims != b.victims
+
+
+def difference_in_rules(a: Rules, b: Rules) -> str:
+    """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
+    if preempt_differently(a, b):
+        return DIFFERENT_RULES
+    if None not in (a.handover_s, b.handover_s) and a.handover_s != b.handover_s:
+        return DIFFERENT_HANDOVERS
+    return ""
+
+
+def _handover_s(run: RunTables) -> float | None:
+    profiles = (run.run.config.get("policy") or {}).get("profiles") or ()
+    entries = (entry for profile in profiles for entry in profile.get("pluginConfig") or ())
+    values = (entry["args"].get(HANDOVER) for entry in entries)
+    return min((float(value) for value in values if isinstance(value, int | float)), default=None)
+
+
+def _covers_all_jobs(checkpoints: Mapping[str, Any]) -> bool:
+    return checkpoints.get("share", 1) == 1 and not any(map(checkpoints.get, _SELECTORS))
+
+
+def _victims(run: RunTables, *, has_overheads: bool) -> frozenset[str]:
+    pods = run.pods[run.pods["outcome"] == "preempted"] if run.run.pending_time_meaningful else run.pods[:0]
+    if not len(pods):
+        return frozenset()
+    # A service has no work to lose.
+    pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
+    useful, wasted = (pods[name].to_numpy(dtype=np.float64, na_value=0) > 0 for name in ("useful_s", "wasted_s"))
+    # Overheads are wasted work too, but with them every job that a job policy stops resumes.
+    resumed = _stopped_by_job_policy(run, pods) & (useful | wasted if has_overheads else useful & ~wasted)
+    return frozenset(rule for rule, some in (("resume", resumed), ("restart", wasted & ~resumed)) if some.any())
+
+
+def _stopped_by_job_policy(run: RunTables, pods: pd.DataFrame) -> Any:
+    """Mark the pods whose job a job policy stopped while they had a node."""
+    events = run.optional("job_events")
+    if events is None:
+        return np.zeros(len(pods), dtype=np.bool_)
+    events = events[events["action"].isin(["suspend", "migrate", "resize"])]
+    stops = pd.DataFrame({"job": events["job"].astype(str), "stop": events["t_us"].astype(np.int64)})
+    begins = pods["t_scheduled_us"].to_numpy(dtype=np.int64, na_value=0)
+    ends = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)
+    stays = pd.DataFrame({"job": pods["job"].astype(str).to_numpy(), "end": ends}).astype({"job": stops["job"].dtype})
+    stays = stays.sort_values("end")
+    latest = pd.merge_asof(stays, stops.sort_values("stop"), left_on="end", right_on="stop", by="job")["stop"]
+    return latest.set_axis(stays.index).sort_index().to_numpy(dtype=np.float64) >= begins
+
+
+def _splits_gpu_shares(run: RunTables) -> bool | None:
+    config = run.run.config
+    if GPU_DEVICES in studied_rules(run.run):
+        return None
+    if (config.get("replay") or {}).get("gpus") == "claims" or not (run.replicas["gpu_milli"] % 1000).any():
+        return None
+    profiles = (config.get("policy") or {}).get("profiles") or ()
+    filters = {plugin["name"] for profile in profiles for plugin in profile["plugins"]["filter"]["enabled"]}
+    return "GpuShare" not in filters if filters else None
+
+
+# ------------------------------------------------------------------------------------------------ violations
+
+
+def studied_rules(run: Run) -> list[str]:
+    """Return the rules that the experiment allows its policies to break."""
+    return list(run.experiment.get("studies") or ())
+
+
+def has_rule_tables(run: Run) -> bool:
+    """Return whether a run has a table from which violations are found."""
+    return any(table in run.counts for table in ("groups", "violations", "quotas"))
+
+
+def broken_rule(own: Rules, other: Rules) -> Violation | None:
+    """Return a violation of a rule that the other side kept. Sides that both broke a rule are comparable."""
+    waived = {violation.rule for violation in other.violations}
+    if other.splits_gpu_shares:  # it kept that rule at most by chance
+        waived.add(GPU_DEVICES)
+    return next((violation for violation in own.violations if violation.rule not in waived), None)
+
+
+def _violations(run: RunTables, quotas: Quotas | None) -> tuple[Violation, ...]:
+    violations = [*_split_gangs(run), *_misplaced_pods(run)]
+    if quotas is not None:
+        violations += _exceeded_quota(run, quotas)
+    return tuple(violation for violation in violations if violation.rule not in studied_rules(run.run))
+
+
+def _misplaced_pods(run: RunTables) -> Iterator[Violation]:
+    table = run.optional("violations")
+    if table is None:
+        return
+    for rule, rows in table.groupby("rule"):
+        first = rows.iloc[0]
+        pods = "1 pod was" if len(rows) == 1 else f"{len(rows):,} pods were"
+        example = f"{first['pod']} on {first['node']}: {first['reason']}"
+        yield Violation(str(rule), f"{pods} bound {_MISPLACED[str(rule)]}, first {example}")
+
+
+def quotas_of(run: RunTables) -> Quotas | None:
+    """Return the quotas of a run, if it has recorded any."""
+    limits = run.optional("quotas")
+    jobs = run.optional("job_queues")
+    return None if limits is None or jobs is None else Quotas(limits, jobs)
+
+
+def _exceeded_quota(run: RunTables, quotas: Quotas) -> Iterator[Violation]:
+    """Yield the largest excess over a limit, relative to that limit."""
+    # A pod on an unreachable node passes its quota to its replacement before it is gone.
+    replaced = run.pods["t_create_us"].groupby(run.replica_rows).shift(-1).where(run.replica_rows >= 0)
+    pods = run.pods.assign(pods=1, t_replaced_us=replaced)[run.held_node]
+    begins = _times(pods["t_scheduled_us"])
+    ends = np.min([_times(pods[name]) for name in ("t_stopped_us", "t_end_us", "t_replaced_us")], axis=0)
+    ends = np.maximum(ends, begins)
+    excesses = []
+    for (owner, resource), rows in quotas.limits.groupby(["owner", "resource"], sort=False):
+        jobs = quotas.jobs["job"][is_among(quotas.jobs["queue"], rows["queue"])]
+        own = is_among(pods["job"], jobs)
+        requests = pods[resource].to_numpy(dtype=np.int64)[own]
+        changes = np.concatenate([-requests, requests])
+        order = np.argsort(np.concatenate([ends[own], begins[own]]), kind="stable")  # at one instant, ends come first
+        peak = int(np.cumsum(changes[order]).max(initial=0))
+        limit = int(rows["limit"].iloc[0])
+        if peak > limit:
+            size, unit = _UNITS[str(resource)]
+            text = f"{owner} held {peak / size:g} {unit}, {(peak - limit) / size:g} above its quota of {limit / size:g}"
+            excesses.append((limit / peak, text))
+    if excesses:
+        yield Violation(QUOTAS, min(excesses)[1])
+
+
+def _split_gangs(run: RunTables) -> Iterator[Violation]:
+    """Count the gangs of which a member started without a quorum, or ran on after the quorum was lost."""
+    groups = run.optional("groups")
+    if groups is None:
+        return
+    quorums = np.minimum(groups["gang_min"].to_numpy(dtype=np.int64), groups["pods"].to_numpy(dtype=np.int64))
+    pods = run.pods[run.pods["t_scheduled_us"].notna() & is_among(run.pods["workload"], groups["workload"])]
+    gangs = positions(pods["workload"], groups["workload"])
+    stays = _Spans(gangs, _times(pods["t_scheduled_us"]), _times(pods["t_end_us"]))
+    is_finished = pods["t_finished_us"].notna().to_numpy()
+    is_interrupted = (pods["outcome"] != "scheduled").to_numpy(dtype=np.bool_)
+
+    # Members that have completed, or that the trace has deleted, count for ever.
+    present = stays._replace(ends=np.where(is_finished, np.inf, stays.ends))
+    deleted = run.replicas[run.replicas["state"].isin([states.DELETED, states.NEVER_STARTED])]
+    deleted_gangs = positions(deleted["workload"], groups["workload"])
+    excused = _Spans(deleted_gangs, _times(deleted["t_end_us"]), np.full(len(deleted), np.inf))
+
+    def lacks_quorum(during: _Spans) -> npt.NDArray[np.bool_]:
+        members = present.overlapping(during) + excused.overlapping(during)
+        return np.asarray((members < quorums[during.gangs]) & ~_is_disturbed(run, during))
+
+    lag_us = _binding_lag_us(run)
+    starts = _Spans(gangs, stays.begins - lag_us, stays.begins + lag_us)
+    has_run = is_finished | (np.minimum(stays.ends, run.run.t_end_us) > starts.ends)
+    split = set(gangs[lacks_quorum(starts) & has_run])
+
+    settled_us = stays.ends[is_interrupted] + _GRACE_US + lag_us
+    losses = _Spans(gangs[is_interrupted], settled_us - lag_us, settled_us + lag_us)
+    survivors = _Spans(*(values[~is_interrupted] for values in stays))
+    runs_on = survivors.overlapping(_Spans(losses.gangs, settled_us, settled_us)) > 0
+    runs_on &= losses.ends < run.run.t_end_us
+    split.update(losses.gangs[lacks_quorum(losses) & runs_on])
+    if split:
+        count = "1 gang ran below its" if len(split) == 1 else f"{len(split):,} gangs ran below their"
+        yield Violation(GANGS, f"{count} quorum, first {groups['workload'].iloc[min(split)]}")
+
+
+class _Spans(NamedTuple):
+    """Closed intervals of time, each of which belongs to a gang."""
+
+    gangs: npt.NDArray[Any]
+    begins: Floats
+    ends: Floats
+
+    def overlapping(self, others: _Spans) -> npt.NDArray[np.intp]:
+        """Count, for each of the others, the intervals of its gang that overlap it."""
+        begun = np.searchsorted(np.sort(self._keys(self.begins)), others._keys(others.ends), side="right")
+        ended = np.searchsorted(np.sort(self._keys(self.ends)), others._keys(others.begins), side="left")
+        return begun - ended
+
+    def _keys(self, times: Floats) -> npt.NDArray[np.complex128]:
+        """Return keys that sort by gang and then by time, as complex numbers do by their two parts."""
+        keys = self.gangs.astype(np.complex128)
+        keys.imag = times
+        return keys
+
+
+def _binding_lag_us(run: RunTables) -> float:
+    """Return how far apart the control plane may bind pods that were permitted together."""
+    cluster = run.run.config.get("cluster") or {}
+    scheduler = cluster.get("scheduler") or {}
+    is_external = "external" in (run.run.config.get("policy") or {})
+    is_slow = any(_has_delay(cluster.get(part)) for part in ("etcd", "apiserver", "scheduler"))
+    return _GRACE_US if is_slow or is_external or scheduler.get("rate_limit") else 0
+
+
+def _has_delay(options: object) -> bool:
+    if not isinstance(options, Mapping):
+        return False
+    if "kind" in options:
+        return options.get("value") != 0
+    return any(map(_has_delay, options.values()))
+
+
+def _is_disturbed(run: RunTables, spans: _Spans) -> npt.NDArray[np.bool_]:
+    """Mark the intervals in which a fault of the control plane may have held up bindings or evictions."""
+    disturbed = np.zeros(len(spans.gangs), dtype=np.bool_)
+    faults = run.optional("faults")
+    if faults is not None:
+        # The first releases did not list the nodes of a fault.
+        outages = faults[faults["nodes"].map(len) == 0] if "nodes" in faults else faults
+        for begin, end in zip(_times(outages["t_begin_us"]), _times(outages["t_end_us"]), strict=True):
+            disturbed |= (spans.ends >= begin) & (spans.begins <= end + _GRACE_US)
+    return disturbed
+
+
+def _times(column: pd.Series[Any]) -> Floats:
+    """Convert times, with infinity for those that never came."""
+    return column.to_numpy(dtype=np.float64, na_value=np.inf)
