@@ -104,6 +104,9 @@ def test_every_recorded_column_is_described_with_its_type(results: Path, name: s
 def test_every_recorded_table_is_described(results: Path) -> None:
     """A generated trace has no recorded schedule and is no cluster; other tests check those tables."""
     assert {path.stem for path in results.glob("runs/*/*.parquet")} == set(RECORDED) - {
+        "violations",
+        "quotas",
+        "job_queues",
         "recorded",
         "never_ran",
         "recorded_nodes",
