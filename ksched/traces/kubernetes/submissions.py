@@ -179,7 +179,7 @@ class Submissions:
             if not submission.was_admitted:  # until then, its user can move it to another queue or resize it
                 _read_request(submission, manifest)
             _read_progress(submission, time, manifest)
-        except (AttributeError, TypeError, ValueError):
+        except (AttributeError, OverflowError, TypeError, ValueError):
             title = f"{submission.reference.kind} {submission.links.namespace}/{submission.reference.name}"
             expected = "expected counts of 0 or more, an integer priority, and lists as podSets and conditions"
             raise InputError(f"{title} is malformed: {expected}", hint="correct or remove this line") from None

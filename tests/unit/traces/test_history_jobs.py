@@ -288,7 +288,7 @@ def test_the_steps_of_a_workflow_arrive_when_they_did(convert):
     assert jobs_of(trace) == [("ml/flow", 10, None, 2, 1)]
 
 
-@pytest.mark.parametrize("count", ["two", -3])
+@pytest.mark.parametrize("count", ["two", -3, float("inf")])
 def test_a_malformed_workload_is_named(convert, count):
     with pytest.raises(InputError, match=r"audit.log:2: .*Workload ml/w10 is malformed"):
         convert(event(10, "create", workload(None, 10, count)))
