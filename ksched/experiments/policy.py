@@ -232,7 +232,7 @@ def _profile_file(path: Path, where: str) -> dict[str, Any]:
     document = configuration.read(path)
     configuration.parse(document)
     written = {key: value for key, value in document.data.items() if value is not None}
-    return {"profiles": [{}], **written}
+    return {**written, "profiles": written.get("profiles") or [{}]}
 
 
 def _with_args(profile: dict[str, Any], args: dict[str, dict[str, Any]]) -> dict[str, Any]:

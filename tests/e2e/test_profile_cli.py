@@ -114,7 +114,6 @@ BAD_PROFILES: dict[str, tuple[str, tuple[str, ...]]] = {
     ),
     "another kind": ("apiVersion: v1\nkind: Pod\n", ("bad.yaml",)),
     "no mapping": ("- 1\n", ("expected a KubeSchedulerConfiguration, found a list",)),
-    "an empty list of profiles": (HEAD + "profiles: []\n", ("at least one profile",)),
     "the same scheduler twice": (HEAD + "profiles: [{}, {}]\n", ("same schedulerName",)),
 }
 

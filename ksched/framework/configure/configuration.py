@@ -258,7 +258,7 @@ def parse(document: Document) -> ConfigurationSpec:
             where=document.place(("podMaxBackoffSeconds",)),
         )
     if not spec.profiles:
-        raise InputError("profiles must name at least one profile", where=document.place(("profiles",)))
+        spec = spec.model_copy(update={"profiles": (ProfileSpec(),)})  # as kube-scheduler defaults it
     names = [profile.scheduler_name for profile in spec.profiles]
     for index, name in enumerate(names):
         if name in names[:index]:

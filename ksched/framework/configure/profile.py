@@ -406,8 +406,8 @@ def _without_removed(plugins: PluginSet, point: str, version: Version, where: st
     removed = [entry.name for entry in plugins.enabled if entry.name in version.removed]
     if not removed:
         return plugins
-    text = f"{point}.enabled names {', '.join(removed)}, which kube-scheduler {version.name} no longer has: ignored"
-    warnings.warn(f"{where}: {text}" if where else text, stacklevel=2)
+    text = f"{point}.enabled names {', '.join(removed)}, which kube-scheduler {version.name} no longer has"
+    _warn_of_ignored(text, where)
     return plugins.model_copy(update={"enabled": tuple(e for e in plugins.enabled if e.name not in removed)})
 
 
@@ -431,7 +431,16 @@ def _ignore_unless_typo(name: str, key: str, known: set[str], where: str | None)
         is_similar = difflib.get_close_matches(name.lower(), of_its_length, cutoff=_TYPO_SIMILARITY)
         if is_similar or ":" in name:  # a file or module is meant for ksched
             raise InputError(text + registry.suggestion(name, set(names) - {name}), where=where)
+    _warn_of_ignored(text, where)
+
+
+def _warn_of_ignored(text: str, where: str | None) -> None:
     warnings.warn(f"{where}: {text}: ignored" if where else f"{text}: ignored", stacklevel=2)
+
+
+def _ignores_args(cls: type) -> bool:
+    """Return whether this is an in-tree plugin without arguments, for which kube-scheduler accepts any."""
+    return cls.__module__.startswith("ksched_plugins.kubernetes.") and not getattr(cls, "Args", None)
 
 
 def _without_ignored(args: dict[str, dict[str, Any]], extenders: Iterable[ExtenderSpec]) -> dict[str, dict[str, Any]]:
@@ -456,6 +465,9 @@ def _args(
             raise InputError(f"pluginConfig names {entry.name!r} twice", where=where)
         if name not in names and name not in registry.registered():
             _ignore_unless_typo(entry.name, "pluginConfig", names, where)
+            continue
+        if entry.args and name in classes and _ignores_args(classes[name]):
+            _warn_of_ignored(f"pluginConfig has arguments for {name}, which takes none", where)
             continue
         args[name] = located(classes[name], entry.args, base) if name in classes else dict(entry.args)
     return args

@@ -37,3 +37,12 @@ def test_it_can_be_preempted_meanwhile(arrival):
 
 def test_a_bare_pod_that_is_submitted_again_queues_again():
     assert replay(1, replay={"expand": "pods"}) == pytest.approx([2500, 1490], abs=15)
+
+
+@pytest.mark.parametrize("cluster", [{}, {"preset": "realistic"}])
+def test_a_job_that_kube_scheduler_preempts_keeps_its_quota(cluster):
+    jobs = {"submit": [0, 10, 100], "queue": ["team", "team", "other"], "priority": [0, 0, 9], "cpu": 1, "run": 1000}
+    trace = ksched.traces.from_jobs(jobs, [{"name": "a", "cpu": 1}])
+    policy = {"plugins": ["Kueue"], "args": {"Kueue": {"clusterQueues": {"team": quota(1), "other": quota(1)}}}}
+    ended = ksched.start_trace(trace, policy=policy, cluster=cluster).finish()["jobs"]
+    assert ended["jct_s"].tolist() == pytest.approx([2100, 3090, 1000], abs=60)

@@ -213,7 +213,6 @@ KEYS = [
     ("a text for a number",
      {"podMaxBackoffSeconds": "ten"}, "podMaxBackoffSeconds: must be a whole number, not the text 'ten'", ""),
     ("a back-off that shrinks", {"podInitialBackoffSeconds": 20}, "podMaxBackoffSeconds must not be below", ""),
-    ("no profile", {"profiles": []}, "profiles must name at least one profile", ""),
     ("two profiles of one name", {"profiles": [{}, {}]}, "two profiles have the same schedulerName", ""),
     ("arguments of an unknown plugin", {"profiles": [{"pluginConfig": [{"name": "NodeResorcesFit"}]}]},
      "pluginConfig names unknown plugin 'NodeResorcesFit'; did you mean 'NodeResourcesFit'?", ""),
@@ -222,8 +221,6 @@ KEYS = [
     ("a typo in arguments",
      {"profiles": [{"pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrateg": {}}}]}]},
      "unknown key 'scoringStrateg'", "did you mean 'scoringStrategy'?"),
-    ("arguments for a plugin without any", {"profiles": [{"pluginConfig": [{"name": "NodeName", "args": {"x": 1}}]}]},
-     "plugin NodeName takes no arguments, got x", ""),
     ("a key that is no text", {7: 8}, "7", ""),
 ]  # fmt: skip
 

@@ -71,3 +71,14 @@ def test_a_file_of_another_tool_is_named(tmp_path, documents, tool):
     path.write_text("\n---\n".join(map(json.dumps, documents)))
     with pytest.raises(InputError, match=rf"other\.yaml.*does not read.*{tool}"):
         given_policy(str(path)).source(None).load()
+
+
+def test_an_empty_list_of_profiles_means_the_default(tmp_path):
+    (tmp_path / "empty.yaml").write_text("profiles: []")
+    loaded = given_policy(tmp_path / "empty.yaml").source(None).load()
+    assert loaded.effective() == load_configuration({}).effective()
+
+
+def test_arguments_of_an_in_tree_plugin_without_any_are_ignored():
+    with pytest.warns(UserWarning, match="ImageLocality, which takes none"):
+        assert effective("ImageLocality", weight=2) == effective("ImageLocality")
