@@ -34,6 +34,7 @@ from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, implements, job_stage
 from ksched.objects.machinery.base import camel
+from ksched.objects.manifests import ManifestWarning
 
 EVERYTHING = "*"
 _PLANNED_NODES = "ksched.framework.jobs.node_limits:PlannedNodes"
@@ -435,7 +436,7 @@ def _ignore_unless_typo(name: str, key: str, known: set[str], where: str | None)
 
 
 def _warn_of_ignored(text: str, where: str | None) -> None:
-    warnings.warn(f"{where}: {text}: ignored" if where else f"{text}: ignored", stacklevel=2)
+    warnings.warn(f"{where}: {text}: ignored" if where else f"{text}: ignored", ManifestWarning, stacklevel=2)
 
 
 def _ignores_args(cls: type) -> bool:
