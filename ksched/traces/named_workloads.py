@@ -15,6 +15,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common import randomness
+from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.traces.data_sets import DataSet, data_set_of
 from ksched.traces.schema import WARNING, Manifest
@@ -26,7 +27,7 @@ EDIT_NOTE = "the named workload "
 """The start of the manifest's note that states the edit."""
 MAX_OVERESTIMATE = 3
 _SECOND_US = 1_000_000
-_EVERY_JOB = "submit >= 0"
+_EVERY_JOB = ""
 
 
 @dataclass(frozen=True)
@@ -71,7 +72,7 @@ class NamedWorkload:
     @property
     def description(self) -> str:
         """One line for lists of traces."""
-        return f"{self.days} busy days of {self.data_set.name} on {self.node_count} nodes of {self.node_text}"
+        return f"{self.days} busy days of {self.data_set.name} on {count(self.node_count, 'node')} of {self.node_text}"
 
     @property
     def edit_note(self) -> str:
@@ -81,7 +82,7 @@ class NamedWorkload:
             estimates = "the users' own run time estimates"
         return (
             f"{EDIT_NOTE}{self.name} is {self.days} days of {self.jobs_text}, from day {self.first_day}, "
-            f"on {self.node_count} nodes of {self.node_text}, with {estimates}"
+            f"on {count(self.node_count, 'node')} of {self.node_text}, with {estimates}"
         )
 
 
@@ -103,15 +104,16 @@ NAMED_WORKLOADS = {
         ),
         NamedWorkload(
             name="kth-year",
-            source="swf:KTH-SP2-1996-2.1-cln@10",
+            # A job could take any of the machine's processors, so they form one pool.
+            source="swf:KTH-SP2-1996-2.1-cln@100",
             where=_EVERY_JOB,
             jobs_text="all of KTH SP2's jobs",
             first_day=0,
             days=333,
             job_count=28_475,
-            node_kind="cpu == 10",
-            node_count=10,
-            node_text="10 processors",
+            node_kind="cpu == 100",
+            node_count=1,
+            node_text="100 processors",
             resource="cpu",
             has_estimates=True,
         ),
@@ -174,7 +176,8 @@ def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
     begin_s = workload.first_day * DAY_S
     end_s = begin_s + workload.days * DAY_S
     # A window alone would also keep the jobs that run at its start.
-    selection = TraceEdits(where=f"{workload.where} and submit >= {begin_s} and submit < {end_s}")
+    conditions = [workload.where, f"submit >= {begin_s}", f"submit < {end_s}"]
+    selection = TraceEdits(where=" and ".join(filter(None, conditions)))
     try:
         selected = edit_trace(source, selection)
         is_of_kind = nodes_of_kind(source.tables(), workload.node_kind)
