@@ -49,7 +49,8 @@ QUOTAS = "quotas"
 CONSTRAINTS = "constraints"
 GPU_DEVICES = "gpu-devices"
 TOPOLOGY = "topology"
-RULES = (GANGS, QUOTAS, CONSTRAINTS, GPU_DEVICES, TOPOLOGY)
+ADMISSION = "admission"
+RULES = (GANGS, QUOTAS, CONSTRAINTS, GPU_DEVICES, TOPOLOGY, ADMISSION)
 """The rules that every policy has to keep, unless the experiment ``studies`` them (ksched.report.analysis.rules)."""
 RUN_COLUMNS = (
     "run_id",

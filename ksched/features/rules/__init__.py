@@ -1,3 +1,3 @@
 """Records what a report needs to check the experiment's rules, as far as the other tables do not show it."""
 
-TABLES = ("violations", "quotas", "job_queues")
+TABLES = ("violations", "refusals", "quotas", "job_queues")

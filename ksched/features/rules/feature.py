@@ -7,6 +7,7 @@ import pyarrow as pa
 from ksched.cluster.cluster import Cluster
 from ksched.features.rules.placements import ViolationLog
 from ksched.features.rules.quotas import QuotaLog, quota_model
+from ksched.features.rules.refusals import RefusalLog
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
 
@@ -22,7 +23,10 @@ class RulesFeature(Feature[None]):
         return None
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
-        self._logs: list[ViolationLog | QuotaLog] = [ViolationLog(self.setup, cluster.schedulers, recorder.pods)]
+        self._logs: list[ViolationLog | RefusalLog | QuotaLog] = []
+        self._logs.append(ViolationLog(self.setup, cluster.schedulers, recorder.pods))
+        if (self.setup.replay or {}).get("mode") == "inflate":
+            self._logs.append(RefusalLog(self.setup, cluster.schedulers, recorder.pods))
         model = quota_model(self.setup)
         if model is not None:
             self._logs.append(QuotaLog(model, recorder.pods))

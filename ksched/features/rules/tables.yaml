@@ -8,6 +8,11 @@ recorded:
       rule: [text, "`constraints`, `gpu-devices` or `topology`; in a snapshot also `gangs`."]
       reason: [text, "What ruled the node out."]
 
+  refusals:
+    row: "One row for each pod that an `inflate` replay dropped although the default filters found a node, if there are any."
+    columns:
+      pod: [text, "Namespace and name."]
+
   quotas:
     row: "One row for each limit and each queue that it covers. Requires `Kueue`, or a timed history with its queues."
     columns:

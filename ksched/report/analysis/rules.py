@@ -16,7 +16,7 @@ import pandas as pd
 from ksched.accounting import states
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
-from ksched.result_directory.layout import CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+from ksched.result_directory.layout import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 
 Floats = npt.NDArray[np.float64]
 
@@ -181,7 +181,7 @@ def studied_rules(run: Run) -> list[str]:
 
 def has_rule_tables(run: Run) -> bool:
     """Return whether a run has a table from which violations are found."""
-    return any(table in run.counts for table in ("groups", "violations", "quotas"))
+    return any(table in run.counts for table in ("groups", "violations", "refusals", "quotas"))
 
 
 def broken_rule(own: Rules, other: Rules) -> Violation | None:
@@ -193,7 +193,7 @@ def broken_rule(own: Rules, other: Rules) -> Violation | None:
 
 
 def _violations(run: RunTables, quotas: Quotas | None) -> tuple[Violation, ...]:
-    violations = [*_split_gangs(run), *_misplaced_pods(run)]
+    violations = [*_split_gangs(run), *_misplaced_pods(run), *_refused_pods(run)]
     if quotas is not None:
         violations += _exceeded_quota(run, quotas)
     return tuple(violation for violation in violations if violation.rule not in studied_rules(run.run))
@@ -208,6 +208,13 @@ def _misplaced_pods(run: RunTables) -> Iterator[Violation]:
         pods = "1 pod was" if len(rows) == 1 else f"{len(rows):,} pods were"
         example = f"{first['pod']} on {first['node']}: {first['reason']}"
         yield Violation(str(rule), f"{pods} bound {_MISPLACED[str(rule)]}, first {example}")
+
+
+def _refused_pods(run: RunTables) -> Iterator[Violation]:
+    table = run.optional("refusals")
+    if table is not None:
+        pods = "1 pod was" if len(table) == 1 else f"{len(table):,} pods were"
+        yield Violation(ADMISSION, f"{pods} dropped although a node had the capacity, first {table['pod'].iloc[0]}")
 
 
 def quotas_of(run: RunTables) -> Quotas | None:
