@@ -17,7 +17,7 @@ policies:
     Random: Random
     FreeMemory: FreeMemory
     Tetris: Tetris
-    FGD: FGD
+    FGD: {plugins: [FGD], score: {FGD: 1}}
     BestFitDecreasing: BestFitDecreasing
   queue:
     ShortestJobFirst: ShortestJobFirst

@@ -28,6 +28,7 @@ from ksched.experiments.policy import (
     keeping_gangs_whole,
     scheduler_source,
 )
+from ksched.experiments.policy_names import DECIDING_WEIGHT, tie_breaker_of
 from ksched.experiments.recorded_queues import under_recorded_queues
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
@@ -314,6 +315,8 @@ class _Resolver:
         )
         if "external" in policy.canonical:
             check_cluster(setup, cell.policy.where())
+        if replay["mode"] == "inflate" and options.scheduler.tie_break != "name":
+            _warn_of_random_ties(policy, cell.policy.where())
         features, as_written = setup.features(), written.model_dump(mode="json")
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
         references: dict[str, str] = {}
@@ -330,6 +333,16 @@ class _Resolver:
             where=cell.policy.where(),
         )
         return _Cluster(stored, references, source_hashes(setup, features))
+
+
+def _warn_of_random_ties(policy: _Policy, where: str) -> None:
+    """Warn if a published score fills a cluster without the tie-breaker that its results rest on."""
+    for profile in policy.configuration.profiles:
+        scores = [entry.plugin for entry in profile.points["score"]]
+        if len(scores) == 1 and (tie_breaker := tie_breaker_of(scores[0].cls)):
+            problem = f"with random ties, {scores[0].name} by itself is weaker than published"
+            remedy = f"write score: {{{scores[0].name}: {DECIDING_WEIGHT}, {tie_breaker}: 1}}"
+            warnings.warn(f"{where}: {problem}: {remedy}", stacklevel=2)
 
 
 def _check_claims(policy: _Policy, trace: TraceSummary, kubernetes: str, where: str) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -13,9 +14,12 @@ from ksched.framework import default_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
-from ksched.framework.protocols import implements
+from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.framework.protocols import implements, is_shipped
 
 DEFAULT = "default"
+DECIDING_WEIGHT = MAX_NODE_SCORE + 1
+"""One point at this weight outweighs any score at weight 1, which thus only breaks ties."""
 
 
 class QueuePolicy(NamedTuple):
@@ -101,7 +105,7 @@ def split_names(text: str, base: Path = Path(), where: str | None = None) -> lis
 def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str | None = None) -> dict[str, Any]:
     """Return the fragment that enables plugins at all their extension points.
 
-    If any of them scores, they replace the default scores.
+    If any of them scores, they replace the default scores. A shipped score by itself gets its recommended tie-breaker.
     """
     queued = (QUEUE_POLICIES[name] for name in names if name in QUEUE_POLICIES)
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
@@ -109,9 +113,14 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
     plugins = [name for name in names if name not in SCORING_STRATEGIES]
     classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
     own = {getattr(cls, "name", None) for cls in classes.values()}
+    score = {name: 1 for name, cls in classes.items() if implements(cls, "score")}
+    if len(score) == 1 and plugins == names:
+        (name,) = score
+        if tie_breaker := tie_breaker_of(classes[name]):
+            score = {name: DECIDING_WEIGHT, tie_breaker: 1}
     fragment = {
         "plugins": names,
-        "score": {name: 1 for name, cls in classes.items() if implements(cls, "score")},
+        "score": score,
         "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
         "args": args,
     }
@@ -131,8 +140,21 @@ def _companions(cls: type) -> list[str]:
     shipped = (base for base in cls.__mro__ if base.__module__.startswith("ksched_plugins.") and about(base).use)
     if (base := next(shipped, None)) is None:
         return []
-    usage = load_documents(f"use: {{{about(base).use}}}")[0].data["use"]
-    return [name for name in usage.get("filter", ()) if name != base.__name__]
+    return [name for name in _recommended(base).get("filter", ()) if name != base.__name__]
+
+
+def tie_breaker_of(cls: type) -> str | None:
+    """Name the plugin that a shipped score needs to reach its published strength if ties are broken at random."""
+    score = _recommended(cls).get("score", {}) if is_shipped(cls) else {}
+    if score.get(cls.__name__) != DECIDING_WEIGHT:
+        return None
+    return next(str(name) for name in score if name != cls.__name__)
+
+
+@cache
+def _recommended(cls: type) -> Mapping[str, Any]:
+    """Return the policy in the ``Use:`` line of a shipped plugin's docstring."""
+    return dict(load_documents(f"use: {{{about(cls).use or ''}}}")[0].data["use"])
 
 
 def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> dict[str, Any]:

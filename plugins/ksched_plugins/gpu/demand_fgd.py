@@ -19,7 +19,7 @@ class DemandFGD(FGD):
 
     Source: an option of the simulator of Weng et al., USENIX ATC 2023
     Measured: experiments/fgd-extensions
-    Use: score: {DemandFGD: 1}, filter: [GpuShare]
+    Use: score: {DemandFGD: 101, GpuBestFit: 1}, filter: [GpuShare]
     """
 
     name = "DemandFGD"

@@ -25,7 +25,7 @@ class DotProd:
 
     Source: Weng et al., USENIX ATC 2023, after Grandl et al. (Tetris), SIGCOMM 2014
     Measured: experiments/fgd-atc23
-    Use: score: {DotProd: 1}, filter: [GpuShare]
+    Use: score: {DotProd: 101, GpuBestFit: 1}, filter: [GpuShare]
     """
 
     name = "DotProd"

@@ -8,6 +8,9 @@ Gradient Descent, USENIX ATC 2023, section 4. With F the fragments of a node in 
 
 A pod that shares a device is tried on every device that can hold it; the best one gives the score and, when the pod is
 reserved, is the one it gets.
+
+Most of these integer scores tie. The paper's simulator takes the first node by name, which packs; kube-scheduler takes
+a random one, which spreads, and leaves twice as many GPUs idle. The recommended weights let GpuBestFit break the ties.
 """
 
 from __future__ import annotations
@@ -34,7 +37,7 @@ class FGD:
     Source: Weng et al., Beware of Fragmentation, USENIX ATC 2023
     Measured: experiments/fgd-atc23
     Claimed: up to 49 % fewer GPUs unallocated than with the packing policies it is compared with
-    Use: score: {FGD: 1}, filter: [GpuShare]
+    Use: score: {FGD: 101, GpuBestFit: 1}, filter: [GpuShare]
     """
 
     name = "FGD"

@@ -22,7 +22,7 @@ class GpuClustering:
 
     Source: Xiao et al. (Gandiva), OSDI 2018, as in Weng et al., USENIX ATC 2023
     Measured: experiments/fgd-atc23
-    Use: score: {GpuClustering: 1}, filter: [GpuShare]
+    Use: score: {GpuClustering: 101, GpuBestFit: 1}, filter: [GpuShare]
     """
 
     name = "GpuClustering"

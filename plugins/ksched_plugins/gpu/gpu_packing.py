@@ -26,7 +26,7 @@ class GpuPacking:
 
     Source: Weng et al. (MLaaS in the Wild), NSDI 2022, as in Weng et al., USENIX ATC 2023
     Measured: experiments/fgd-atc23
-    Use: score: {GpuPacking: 1}, filter: [GpuShare]
+    Use: score: {GpuPacking: 101, GpuBestFit: 1}, filter: [GpuShare]
     """
 
     name = "GpuPacking"
