@@ -19,6 +19,7 @@ from ksched.common.terminal import Console, plain_table, print_table, same_in_al
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
+    from ksched.evaluation.pilot import Pilot
     from ksched.experiments.of_trace import TraceStudy
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
@@ -68,7 +69,7 @@ Draws = Annotated[
     typer.Option(
         min=0,
         help="For a trace: how many workloads to draw from it. 0 replays it once, without a verdict.",
-        show_default="12",
+        show_default="periods of one replay if they suffice, otherwise 12",
     ),
 ]
 Policies = Annotated[
@@ -76,7 +77,23 @@ Policies = Annotated[
     typer.Option(
         metavar="NAME",
         help="For a trace: a policy to study, such as mine.py, mine.py:Class or backfill+best-fit. It is compared "
-        "with the default and the strongest shipped policy of its kind. May be repeated.",
+        "with the default and a rival. May be repeated.",
+    ),
+]
+Rivals = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME",
+        help="With --policy: the policy to beat, named in the same way. May be repeated.",
+        show_default="a strong published policy of the same kind",
+    ),
+]
+Metrics = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME",
+        help="For a trace: the metric to test, such as job_wait_p99. May be repeated; the first makes the headline.",
+        show_default="mean job wait, or the idle capacity of a filled cluster",
     ),
 ]
 Loads = Annotated[
@@ -156,9 +173,12 @@ def compare(
     load: Loads = None,
     quota: Quotas = None,
     autoscale: Autoscale = False,
+    rival: Rivals = None,
+    metric: Metrics = None,
 ) -> None:
     """Run an experiment, print a comparison table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
+    from ksched.evaluation.pilot import Pilot, has_periods
     from ksched.evaluation.run import checked_metrics, why_no_verdict
     from ksched.experiments.executors import default_jobs
     from ksched.experiments.file import FILE, is_experiment_file
@@ -166,31 +186,49 @@ def compare(
     from ksched.report.analysis.precision import parse_target
 
     study = TraceStudy(
-        tuple(policy or ()), _parse_loads(load or ()), draws, quotas=tuple(quota or ()), autoscales=autoscale
+        tuple(policy or ()),
+        _parse_loads(load or ()),
+        draws,
+        quotas=tuple(quota or ()),
+        autoscales=autoscale,
+        rivals=tuple(rival or ()),
+        metrics=_metric_names(metric or ()),
+        tries_periods=until is None,
     )
     path = _one_path(experiment, output, dry_run=dry_run)
     plan_study = partial(_plan, path, only, data, yes)
     plan = plan_study(study)
     known = checked_metrics(plan.experiment)
     target = parse_target(until, known) if until is not None else None
+    if target is not None and has_periods(plan):
+        hint = "leave it out, or use `replicates: {draws: N}`"
+        raise InputError("all periods come from one replay, so there are none to add", where="--until", hint=hint)
     if not only and (obstacle := why_no_verdict(plan)):
-        console.print(f"warning: {obstacle}", highlight=False, markup=False, soft_wrap=True)
+        _warn(obstacle)
     if dry_run:
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
     is_trace = not is_experiment_file(path)
-    pilot = partial(_run_pilot, study, plan_study) if is_trace and not only else None
+    pilot = Pilot(study, plan_study, _warn) if is_trace and not only else None
     sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
         jobs = jobs or min(default_jobs(), len(plan.selected))
         report_if_changed(sweep.directory, figures=figures, jobs=jobs, verbose=verbose)
-    if policy or load or quota or autoscale:
+    if policy or load or quota or autoscale or metric:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
+
+
+def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
+    from ksched.report.analysis.primary import find_name
+    from ksched.report.metrics.registry import all_metrics
+
+    keys = [find_name(text, all_metrics(), where="--metric") for text in texts]
+    return tuple(dict.fromkeys(".".join(filter(None, key)) for key in keys))
 
 
 def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
@@ -260,7 +298,7 @@ def _run(
     plan: Plan,
     output: Path | None,
     target: PrecisionTarget | None = None,
-    pilot: Callable[[Plan, Callable[..., Sweep]], tuple[Plan, list[str]]] | None = None,
+    pilot: Pilot | None = None,
     **options: Any,
 ) -> Sweep:
     """Check the user's plugins, run a plan with the ``options`` of run_plan, and print how many runs were made."""
@@ -272,14 +310,13 @@ def _run(
     with own_copy():
         for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
             warn_of_plugin(plugin, args, console)
-    run_one: Callable[[Plan], Sweep] = partial(run_plan, output=output, **options)
+    run_one = partial(run_plan, output=output, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
-        piloted: list[str] = []
         if pilot is not None:
-            plan, piloted = pilot(plan, run_one)
+            plan = pilot.settle(plan, partial(run_one, with_notes=False))
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)
-    sweep = with_earlier_runs(sweep, piloted)
+    sweep = with_earlier_runs(sweep, pilot.run_ids if pilot else [])
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
         from ksched.report.export.load_curves import write_exports
@@ -292,23 +329,8 @@ def _run(
     return sweep
 
 
-def _run_pilot(
-    study: TraceStudy, plan_study: Callable[[TraceStudy], Plan], plan: Plan, run_one: Callable[..., Sweep]
-) -> tuple[Plan, list[str]]:
-    """Replay the trace once before its draws. Return the plan to go on with, and the IDs of the runs made."""
-    from ksched.evaluation.pilot import pilot_plan, read_pilot
-
-    first = pilot_plan(plan)
-    if first is None:
-        return plan, []
-    sweep = run_one(first, with_notes=False)
-    sweep.raise_failures()
-    finding = read_pilot(sweep, study)
-    if finding.warning:
-        console.print(f"warning: {finding.warning}", highlight=False, markup=False, soft_wrap=True)
-    if finding.study != study:
-        plan = plan_study(finding.study)
-    return plan, list(sweep.result.done)
+def _warn(text: str) -> None:
+    console.print(f"warning: {text}", highlight=False, markup=False, soft_wrap=True)
 
 
 def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:

@@ -21,6 +21,7 @@ from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.report.analysis.primary import find_name
+from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
 
 _CALLER = "ksched.evaluate"
@@ -130,7 +131,7 @@ def _run(plan: Plan, output: Path | str | None, jobs: int | None, executor: str,
 
 def why_no_verdict(plan: Plan) -> str:
     """Say why the replicates of a comparison are too few for a verdict; "" if they are enough, or there is one."""
-    from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, unreachable
+    from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, unreachable, untested_by_periods
 
     replicates = [spec.config.get("replicate") or {} for spec in plan.selected]
     seeds = plan.experiment.axis_values[SEED]
@@ -138,7 +139,10 @@ def why_no_verdict(plan: Plan) -> str:
     if not is_compared or len(seeds) < 2 or all(spec.trace["mode"] == "snapshot" for spec in plan.selected):
         return ""
     if all("windows" in one for one in replicates):
-        return NEEDS_DRAWS
+        if all(one["kind"] != PERIOD for one in replicates):
+            return NEEDS_DRAWS
+        if untested := untested_by_periods(plan.experiment.document.data.get("primary", ())):
+            return untested
     count = len(seeds) - any("resampled" in one for one in replicates)
     tests = len(plan.experiment.document.data.get("primary", ())) or USUAL_TESTS
     return unreachable(count, tests, replicates[0].get("kind", "seed"), all("resampled" in one for one in replicates))

@@ -203,6 +203,10 @@ def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
         hints["--draws"] = f"write 'replicates: {{draws: {study.draws}}}' under 'trace'"
     if study.policies:
         hints["--policy"] = "add it under 'axes: policy', or select one of those with --only policy=NAME"
+    if study.rivals:
+        hints["--rival"] = "add it under 'axes: policy', and name your own policy under 'focus'"
+    if study.metrics:
+        hints["--metric"] = f"write 'primary: [{', '.join(study.metrics)}]'"
     if study.loads:
         hints["--load"] = f"write 'edit: {{load: {study.loads[0]:g}}}' under 'trace'"
     if study.quotas:
@@ -345,12 +349,12 @@ def read_axes(document: Document, top: Any) -> dict[str, Axis]:
 
 
 def _replicate_count(axes: dict[str, Axis]) -> int:
-    """Return the most windows or draws that a trace asks for. Invalid options are reported when runs are planned."""
+    """Return the most replicates that a trace asks for. Invalid options are reported when runs are planned."""
     fragments = [value.value for axis in axes.values() if axis.target == "trace" for value in axis.values]
     counts = [0]
     for fragment in fragments:
         match fragment:
-            case {"replicates": {"draws": int(count)} | {"windows": int(count)}}:
+            case {"replicates": {"draws": int(count)} | {"windows": int(count)} | {"periods": int(count)}}:
                 counts.append(count)
             case {"replicates": {"starts": list(starts)}}:
                 counts.append(len(starts))

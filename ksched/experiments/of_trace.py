@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain, count
 from pathlib import Path
@@ -20,30 +20,32 @@ from ksched.experiments.policy_names import (
     fragment_of_names,
     implied_estimates,
     is_profile_file,
-    plugins_of,
     split_names,
     with_gpu_share,
 )
 from ksched.experiments.recorded_queues import KUEUE, quota_policy
+from ksched.experiments.rivals import extension_points, rival_of
 from ksched.framework.configure import registry
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, require_nodes
-from ksched.traces.load import requests
+from ksched.traces.load import capacities, requests
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
 from ksched.traces.scaled_pools import scaled_pools
+from ksched.traces.sources import provide_trace
 from ksched.traces.trace import MANIFEST, Trace, valid
 
+_PERIODS = 12
 _DRAWS = 12
 _SEEDS = 9
 """Enough for a verdict on all default primary metrics."""
 _FEW_SEEDS = 3
 """Where no verdict is sought."""
-_ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
-_PLACING_POINTS = {"place", "filter", "score", "placementGenerate", "placementScore"}
+JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
+"""As in benchmark suite 3."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +60,9 @@ class TraceStudy:
         preempts: Whether a policy under study suspends running jobs, so that its rival should too.
         quotas: Changes to the recorded quotas that are under study, as for ``--quota``.
         autoscales: Whether the autoscaler of a cluster's history is simulated.
+        rivals: The policies to beat, as for ``--rival``. Without any, ksched chooses.
+        metrics: The primary metrics. Without any, ksched chooses.
+        tries_periods: False if a recorded trace is to be resampled although it is long enough for periods.
     """
 
     policies: tuple[str, ...] = ()
@@ -67,6 +72,9 @@ class TraceStudy:
     preempts: bool = False
     quotas: tuple[str, ...] = ()
     autoscales: bool = False
+    rivals: tuple[str, ...] = ()
+    metrics: tuple[str, ...] = ()
+    tries_periods: bool = True
 
 
 class _Policy(NamedTuple):
@@ -92,6 +100,8 @@ def experiment_of_trace(
         name = path.name.split(".")[0]
         folder = path.parent
     elif name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
+        name = provide_trace(name, data)
+        path = Path(name)
         fragment = {"name": name}
         folder = Path()
     else:
@@ -114,6 +124,9 @@ class _ExperimentWriter:
                 raise InputError("this trace has no arrival times to scale", where="--load", hint="leave it out")
             self._mode = "timestamp"
         self._is_timed = self._mode == "timestamp"
+        self._scarce_resource = _scarce_resource(trace) if self._mode == "inflate" else None
+        if study.rivals and not (study.policies or study.quotas):
+            raise InputError("a rival needs a policy under study", where="--rival", hint="add --policy NAME")
         self._queues = recorded_queues(trace) if self._is_timed else []
         if study.autoscales and not (self._is_timed and scaled_pools(trace)):
             hint = "it needs a recording or an audit log in which a pool grows or is scaled down"
@@ -122,13 +135,14 @@ class _ExperimentWriter:
         is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
         self._has_queue_policies = self._seeks_verdict and is_batch
         has_requests = valid(trace.workloads, "requested_runtime_us").all()
-        self._estimates = implied_estimates(study.policies, "--policy") or ("requested" if has_requests else "run-time")
+        implied = implied_estimates((*study.policies, *study.rivals), "--policy")
+        self._estimates = implied or ("requested" if has_requests else "run-time")
 
     def lines(self, name: str, source: dict[str, Any]) -> Iterator[str]:
         """Yield the lines of the experiment file. ``source`` names the trace."""
         study = self._study
         rivals = self._rivals() if study.policies or study.quotas else self._shipped_policies()
-        studied = self._studied_policies() | self._other_quotas()
+        studied = _named_policies(study.policies, "The policy under study.", "--policy") | self._other_quotas()
         yield "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
         yield f"name: {json.dumps(name)}"
         yield f"question: {json.dumps(self._question(list(studied)), ensure_ascii=False)}"
@@ -137,22 +151,14 @@ class _ExperimentWriter:
             yield f"focus: {_flow(list(studied))}"
         if study.quotas:
             yield "studies: [quotas]"
-        if study.autoscales:
-            yield "primary: [node_hours, job_wait_mean]"
-            yield "autoscaling: {recorded: true}"
-        elif (study.policies or study.quotas) and self._is_timed:
+        if primary := self._primary():
             yield "# Every further primary metric makes a verdict harder to reach."
-            yield "primary: [job_wait_mean]"
-        elif self._has_queue_policies:
-            yield "primary: [job_wait_mean, job_wait_p99]"
+            yield f"primary: {_flow(primary)}"
+        if study.autoscales:
+            yield "autoscaling: {recorded: true}"
         if is_cluster(self._trace) and (version := version_of_nodes(cluster_nodes(self._trace))):
             yield f'kubernetes: "{version}"'
-        if study.preempts and self._queues:
-            yield "# Preempted jobs start again under every policy, as they do under Kueue."
-            yield "cluster: {on_preemption: restart}"
-        elif study.preempts:
-            yield "# Preempted jobs keep their work under every policy. Unequal rules would give no verdict."
-            yield "cluster: {on_preemption: resume}"
+        yield from self._preemption_lines()
         yield from ("", "axes:", "  policy:")
         policies = {DEFAULT: _Policy("kube-scheduler's default profile.", {})} | studied
         for label, rival in rivals.items():
@@ -163,11 +169,35 @@ class _ExperimentWriter:
             yield "  # Multiples of the trace's arrival rate."
             yield f"  load: {_flow([_plain_number(load) for load in study.loads])}"
         replicates = self._replicates()
-        yield from self._seed_lines(replicates)
+        yield from self._seed_lines(replicates, len(rivals) if studied else 1)
         yield from ("", "trace:")
         options = {"edit": self._edit(), "replicates": replicates, "replay": self._replay()}
         yield from (f"  {key}: {json.dumps(value, ensure_ascii=False)}" for key, value in source.items())
         yield from (f"  {key}: {_flow(value)}" for key, value in options.items() if value)
+
+    def _primary(self) -> list[str]:
+        study = self._study
+        if study.metrics:
+            return list(study.metrics)
+        if study.autoscales:
+            return ["node_hours", "job_wait_mean"]
+        if self._scarce_resource:
+            return [f"idle_final.{self._scarce_resource}"]
+        if (study.policies or study.quotas) and self._is_timed:
+            return ["job_wait_mean"]
+        return ["job_wait_mean", "job_wait_p99"] if self._has_queue_policies else []
+
+    def _preemption_lines(self) -> Iterator[str]:
+        study = self._study
+        may_suspend = any("jobs" in extension_points(text, "--policy") for text in (*study.policies, *study.rivals))
+        if not (may_suspend and self._is_timed):
+            return
+        if not self._queues:
+            yield "# Under every policy, a preempted job keeps its work and pays for resuming."
+            yield f"cluster: {_flow({'on_preemption': 'resume', 'job_overheads': JOB_OVERHEADS})}"
+        elif study.preempts or study.rivals:
+            yield "# Preempted jobs start again under every policy, as they do under Kueue."
+            yield "cluster: {on_preemption: restart}"
 
     def _question(self, studied: list[str]) -> str:
         if studied and self._queues:
@@ -176,6 +206,8 @@ class _ExperimentWriter:
             return f"Is {' or '.join(studied)} better than kube-scheduler's default profile on this trace?"
         if self._study.autoscales:
             return "How many node-hours does tighter packing save under the autoscaler, and how long do jobs wait?"
+        if self._scarce_resource:
+            return "How much capacity does each policy leave idle when the cluster is filled?"
         if not is_cluster(self._trace):
             return "How long do the pods of this trace wait, and how evenly are nodes used, under different policies?"
         if self._mode == "snapshot":
@@ -201,26 +233,12 @@ class _ExperimentWriter:
         else:
             policies["free-memory"] = _Policy("Most free memory first.", {"score": {"FreeMemory": 1}})
         policies["best-fit"] = _Policy("Least left over after the pod is placed.", {"score": {"BestFit": 1}})
+        if self._scarce_resource == "gpu":
+            policies["FGD"] = _Policy("Least added GPU fragmentation.", fragment_of_names(["FGD"]))
         if self._has_queue_policies:
             for name, policy in QUEUE_POLICIES.items():
                 if policy.estimates in (None, self._estimates):
                     policies[name] = _Policy(policy.description, fragment_of_names([name]))
-        return policies
-
-    def _studied_policies(self) -> dict[str, _Policy]:
-        policies: dict[str, _Policy] = {}
-        for text in dict.fromkeys(self._study.policies):
-            if text == DEFAULT:
-                continue
-            if is_profile_file(Path(text)):
-                label = Path(text).stem
-                fragment = {"profile": str(Path(text).resolve())}
-            else:
-                names = split_names(text, where="--policy")
-                label = "+".join(Path(name.rpartition(":")[2]).stem for name in names)
-                fragment = fragment_of_names(list(map(_absolute, names)), where="--policy")
-            label = re.sub(r"[^\w.+-]+", "-", label)
-            policies[_unused(label, {DEFAULT, *policies})] = _Policy("The policy under study.", fragment)
         return policies
 
     def _other_quotas(self) -> dict[str, _Policy]:
@@ -239,23 +257,16 @@ class _ExperimentWriter:
         return policies
 
     def _rivals(self) -> dict[str, _Policy]:
-        """Choose for each policy under study the strongest shipped one that orders jobs, places them, or does both."""
-        ordering = "shortest-first" if self._estimates == "requested" else "shortest-oracle"
-        if self._study.preempts:
-            ordering = "shortest-remaining-time"
-        placing = "best-fit"
-        if self._mode == "inflate" and requests(self._trace)["gpu"].any():
-            placing = "FGD"
-        rivals = {}
-        for text in self._study.policies:
-            points = _extension_points(text)
-            names = []
-            if self._is_timed and points & _ORDERING_POINTS:
-                names.append(ordering)
-            if points & _PLACING_POINTS or not names:
-                names.append(placing)
-            rivals["+".join(names)] = _Policy("The strongest shipped policy of its kind.", fragment_of_names(names))
-        return rivals
+        study = self._study
+        if study.rivals:
+            return _named_policies(study.rivals, "The rival.", "--rival")
+        estimates = self._estimates if self._is_timed else None
+        fills_gpus = self._scarce_resource == "gpu"
+        names = [
+            rival_of(text, estimates=estimates, preempts=study.preempts, fills_gpus=fills_gpus)
+            for text in study.policies
+        ]
+        return _named_policies(names, "The rival: a strong published policy of the same kind.", "--policy")
 
     def _replicates(self) -> dict[str, Any] | None:
         draws = self._study.draws
@@ -263,12 +274,22 @@ class _ExperimentWriter:
             return {"draws": draws}
         if not (self._seeks_verdict and self._is_timed):
             return None
-        return suggest_replicates(self._trace, _DRAWS if draws is None else 0, resample=True)
+        if draws == 0:
+            return suggest_replicates(self._trace, 0)
+        # Periods do not test node-hours.
+        periods = _PERIODS if self._study.tries_periods and not self._study.autoscales else 0
+        return suggest_replicates(self._trace, _DRAWS, resample=True, periods=periods)
 
-    def _seed_lines(self, replicates: dict[str, Any] | None) -> Iterator[str]:
+    def _seed_lines(self, replicates: dict[str, Any] | None, rivals: int) -> Iterator[str]:
         if not self._study.has_waits:
             yield "  # No job waits, so only the trace itself is replayed. Delete the seed to run its draws too."
             yield f"  seed: [{RECORDED_SEED}]"
+        elif self._scarce_resource and self._seeks_verdict and self._study.draws is None:
+            from ksched.report.statistics.signed_ranks import fewest_replicates
+
+            seeds = fewest_replicates(max(len(self._primary()), rivals))
+            yield "  # The seed draws the order of the pods. Fewer seeds could give no verdict."
+            yield f"  seed: {list(range(1, seeds + 1))}"
         elif replicates is None and self._study.draws is None:
             seeds = _SEEDS if self._seeks_verdict and self._mode != "snapshot" else _FEW_SEEDS
             yield "  # The seed breaks ties between equally good nodes."
@@ -286,24 +307,39 @@ class _ExperimentWriter:
             replay["mode"] = self._mode
         if self._is_timed and (self._has_queue_policies or self._study.policies):
             replay["estimates"] = self._estimates
-        if self._is_timed and self._study.policies:
+        if self._scarce_resource not in (None, "gpu"):
+            replay["resource"] = self._scarce_resource
+        if self._mode != "snapshot" and self._study.policies:
             # Equal results in far less time. `explain` simulates a run again when it is asked.
             replay["decisions"] = "none"
         return replay
 
 
-def _extension_points(text: str) -> set[str]:
-    """Return the extension points of a named policy's plugins. A profile's file counts as a score."""
-    if is_profile_file(Path(text)):
-        return {"score"}
-    points = set()
-    for name in split_names(text, where="--policy"):
-        for plugin in plugins_of(name, where="--policy"):
-            if plugin in registry.SCORING_STRATEGIES:
-                points.add("score")
-            elif plugin != DEFAULT:
-                points.update(registry.points_of(registry.find(plugin, where="--policy").cls))
-    return points
+def _named_policies(texts: Iterable[str], description: str, where: str) -> dict[str, _Policy]:
+    """Resolve policies as the command line names them, by label. The default is left out."""
+    policies: dict[str, _Policy] = {}
+    for text in dict.fromkeys(texts):
+        if text == DEFAULT:
+            continue
+        if is_profile_file(Path(text)):
+            label = Path(text).stem
+            fragment = {"profile": str(Path(text).resolve())}
+        else:
+            names = split_names(text, where=where)
+            label = "+".join(Path(name.rpartition(":")[2]).stem for name in names)
+            fragment = fragment_of_names(list(map(_absolute, names)), where=where)
+        label = re.sub(r"[^\w.+-]+", "-", label)
+        policies[_unused(label, {DEFAULT, *policies})] = _Policy(description, fragment)
+    return policies
+
+
+def _scarce_resource(trace: Trace) -> str:
+    """Choose the resource to fill: GPUs if pods request any, otherwise the one with the highest relative demand."""
+    capacity = capacities(trace)
+    demand = {name: amounts.sum() / capacity[name] for name, amounts in requests(trace).items() if capacity[name]}
+    if demand.get("gpu"):
+        return "gpu"
+    return max(demand, key=demand.__getitem__, default="cpu")
 
 
 def _absolute(name: str) -> str:

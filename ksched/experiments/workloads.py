@@ -214,7 +214,7 @@ class Workloads:
         summary, trace = whole.trace, self.load(whole.trace)
         timed = whole.replay["mode"] == "timestamp"
         if not timed and (not options.draws or options.warm_up is not None):
-            raise InputError("windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
+            raise InputError("periods, windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
         elif not options.separate:
@@ -244,7 +244,7 @@ def _as_json(edits: TraceEdits) -> str:
 
 
 def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:
-    """Describe the windows of a continuous replay on the clock of its run, which starts at the first submission."""
+    """Describe the windows or periods of a replay on the clock of its run, which starts at the first submission."""
     zero = first_submission(trace)
     chosen = replicates.choose_windows(trace, options, None if replay["horizon"] is None else replay["horizon"] // 1000)
     windows: list[dict[str, Any]] = [
@@ -254,7 +254,7 @@ def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str
     if options.length is None:
         windows[-1]["includes_drain"] = True
     return {
-        "kind": "window",
+        "kind": "period" if options.periods else "window",
         "label": replicates.Window(0, min(one.start for one in chosen), max(one.end for one in chosen)).label,
         "measure_from_us": min(one["measure_from_us"] for one in windows),
         "measure_to_us": max(one["measure_to_us"] for one in windows),

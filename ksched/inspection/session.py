@@ -451,7 +451,11 @@ def start_trace(
         "trace": merge(inputs.trace(trace, nodes), {"replay": inputs.plain(replay or {})}),
         "cluster": inputs.plain(cluster or {}),
     }
-    if isinstance(replicates := fragments["trace"].get("replicates"), dict) and not replicates.get("draws"):
+    replicates = fragments["trace"].get("replicates")
+    if isinstance(replicates, dict) and replicates.get("periods"):
+        hint = "leave 'replicates' out, or choose 'windows' or 'draws'"
+        raise InputError("periods measure a whole replay in a report, and cannot be run one by one", hint=hint)
+    if isinstance(replicates, dict) and not replicates.get("draws"):
         # There is no report to measure a window of the whole replay, so the seed's window is all that runs.
         fragments["trace"]["replicates"] = {"separate": True, **replicates}
     return RunSession(spec_of_fragments(fragments, seed, Path("start_trace"), data))

@@ -104,6 +104,25 @@ _OPENB_FILES = (
         "5a85c2af79c66a1efff8bbcbda430400aae56d8431370d738480967e1a9c6b15",
     ),
 )
+_OPENB_POD_LISTS = {
+    "cpu050": (525_811, "747f43247bffc2b0bb081d7f61f0705ca8d390dafc0b647e642c92f3baf3ba1e"),
+    "cpu100": (554_709, "bec1c33fbdde61fd463877534ec79b393aec73e1cbb22d55fab9f166ac480982"),
+    "cpu200": (622_703, "b7e9d8a1a601da84d6e0b4110b19ef5001be5e4796d33e7b82f166ba95161f87"),
+    "cpu250": (663_708, "134c21ff96d57533df8a37b67632972884fec9396e77cd0898ddc370cc8e607d"),
+    "gpushare100": (561_220, "12dbc07d6a49bf8641e2275a2ff5bf7be74b5df7d148d531e135b140b95f9a3d"),
+    "gpushare40": (572_662, "d83ce79a4eb6987524bedbb0c65e41aed3a36bf6c1b78b86234c3687a07e1d40"),
+    "gpushare60": (566_361, "d31809628128a1f24491086eda4af3e23882b9213d3ef57a56ee2d1af69492fe"),
+    "gpushare80": (563_740, "88b6649369ced40d0fde287d2498ea61ff4b05fccba8bdc95daf6042f2f8431e"),
+    "gpuspec10": (579_461, "2dc7e4cb9480484f08539720b433a9ec9ab5d76b396f3f7557c53a2ff78a7611"),
+    "gpuspec20": (582_612, "6b9b89ab8913c1c074e994e98f548cf1a872fc5f76f2442ca8cd514a478b00a9"),
+    "gpuspec25": (584_915, "9d030679a2ccd7e27a7ec9ff15baff34480d22a0012515691fc187e3f35ee68c"),
+    "gpuspec33": (587_467, "eca4f746db1e5b25864ad021b55ece3943e101a3ebd4574d09dcb95c46117652"),
+    "multigpu20": (271_530, "d9ec6f6c74fb980cc0b81239470c6353fceea077ea9abd610003b604c7cc2b01"),
+    "multigpu30": (277_920, "a5e479c6444b1d83eef848159cf00c3cfa13441b2d1e2c113c391b91f1cc5b11"),
+    "multigpu40": (286_202, "32c9e8731ca07ef96108aa65f2a289bb9aacb47f642ed9e3789f99b242df60eb"),
+    "multigpu50": (297_219, "206f2f5959db30ecb7c44e7f13197c8ec50b7a35558ad3777cc3662ef0fe5373"),
+}
+"""The size and SHA-256 of the other workloads of the FGD paper."""
 _DLRM_FILES = (
     PinnedFile(
         f"{_ALIBABA}/cluster-trace-gpu-v2025/disaggregated_DLRM_trace.csv",
@@ -132,8 +151,12 @@ DATA_SETS = {
 
 def data_set_of(format_name: str, variant: str = "") -> DataSet | None:
     """Return the downloadable data set with this trace, or with any trace of the format if ``variant`` is empty."""
+    variant = variant.partition("@")[0]
+    if format_name == "openb" and variant in _OPENB_POD_LISTS:
+        location = f"{_ALIBABA}/cluster-trace-gpu-v2023/csv/openb_pod_list_{variant}.csv"
+        return DataSet("openb", "openb", variant, (PinnedFile(location, *_OPENB_POD_LISTS[variant]), *_OPENB_FILES))
     for data_set in DATA_SETS.values():
-        if data_set.format == format_name and variant.partition("@")[0] in ("", data_set.variant):
+        if data_set.format == format_name and variant in ("", data_set.variant):
             return data_set
     return None
 

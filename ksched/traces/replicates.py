@@ -1,4 +1,4 @@
-"""Replicates that vary the workload: windows of a trace, or draws from a generator or a recorded trace."""
+"""Replicates that vary the workload: periods or windows of a replay, or draws from a generator or a recorded trace."""
 
 from __future__ import annotations
 
@@ -30,6 +30,8 @@ WARM_UP_SHARE = 0.25
 _SEEDS_APART = 1_000_003
 RECORDED_SEED = 0
 """The seed that selects a resampled trace itself."""
+FEWEST_PERIOD_JOBS = 200
+"""The shortest trace on which the error rate of periods was measured."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
 
@@ -47,8 +49,13 @@ _Duration = Annotated[str, AfterValidator(_checked_duration)]
 
 
 class ReplicateOptions(Options):
-    """Seed *n* selects window or draw *n*, for every policy. Without a ``seed`` key, all of them are run."""
+    """Seed *n* selects period, window or draw *n*, for every policy. Without a ``seed`` key, all of them are run."""
 
+    periods: PositiveInt | None = Field(
+        None,
+        le=limits.AXIS_VALUES.maximum,
+        description="replay the trace once, and test the difference over so many periods of equal length",
+    )
     draws: PositiveInt | None = Field(
         None,
         le=limits.AXIS_VALUES.maximum,
@@ -81,8 +88,12 @@ class ReplicateOptions(Options):
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        if sum(map(bool, (self.draws, self.windows, self.starts))) != 1:
-            raise ValueError("give exactly one of 'draws', 'windows' and 'starts'")
+        if sum(map(bool, (self.periods, self.draws, self.windows, self.starts))) != 1:
+            raise ValueError("give exactly one of 'periods', 'draws', 'windows' and 'starts'")
+        if self.periods and self.length is not None:
+            raise ValueError("'length' applies to windows; periods divide the whole trace")
+        if self.periods and self.separate:
+            raise ValueError("'separate' applies to windows; periods are always measured in one replay")
         if self.draws and self.length is not None:
             raise ValueError("'length' applies to windows; set the size of a draw under 'generate'")
         if self.resample and not self.draws:
@@ -131,7 +142,7 @@ def generator_of(trace: Trace) -> GeneratorConfig | None:
 
 
 def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | None = None) -> list[Window]:
-    """Choose windows that do not overlap and in which jobs arrive.
+    """Choose windows that do not overlap and in which jobs arrive, or periods, which may be empty.
 
     Args:
         trace: The edited trace.
@@ -148,6 +159,8 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
     if horizon_us is not None and (replayed := arrivals <= arrivals[0] + horizon_us).sum() < len(arrivals):
         arrivals, limit = arrivals[replayed], ", where the horizon ends the replay; raise it, or set separate: true"
     warm_up = None if options.warm_up is None else _microseconds(options.warm_up)
+    if options.periods:
+        return _equal_periods(arrivals, options.periods, warm_up or 0)
     if options.length is None:
         return _equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
     length = _microseconds(options.length)
@@ -169,6 +182,16 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
             hint = f"jobs arrive from {span.label}{limit}"
             raise InputError(f"no job arrives in the window {window.label}", hint=hint)
     return windows
+
+
+def _equal_periods(arrivals: np.ndarray[Any, Any], count: int, warm_up: int) -> list[Window]:
+    first = int(arrivals[0]) + warm_up
+    span = int(arrivals[-1]) - first
+    if span < count:
+        hint = "shorten warm_up" if warm_up else "periods divide the time from the first arrival to the last"
+        raise InputError(f"the measured jobs arrive in too short a time for {count} periods", hint=hint)
+    starts = [first + span * number // count for number in range(count)]
+    return [Window(start, start, end) for start, end in pairwise([*starts, first + span + 1])]
 
 
 def _equal_job_windows(arrivals: np.ndarray[Any, Any], count: int, warm_up: int | None) -> list[Window]:
@@ -220,10 +243,11 @@ def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
     return max(window.start - zero, 0), window.end - zero
 
 
-def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False) -> dict[str, Any] | None:
+def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False, periods: int = 0) -> dict[str, Any] | None:
     """Choose ``replicates`` for a timed replay; None if the trace has few jobs, or few distinct arrival times.
 
-    A generated trace gets ``draws``, and so does a recorded one with ``resample``. Others get windows.
+    A generated trace gets ``draws``. A recorded one gets ``periods`` if it is long enough, or else ``draws`` with
+    ``resample``. Others get windows.
     """
     config = generator_of(trace)
     with suppress(InputError):
@@ -231,6 +255,10 @@ def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False) -> d
             for draw in range(1, draws + 1):  # a draw can fail to meet the load target
                 build_trace(generated_source(config, draw), "", None)
             return {"draws": draws}
+    if periods and trace.workloads.num_rows >= FEWEST_PERIOD_JOBS:
+        with suppress(InputError):
+            choose_windows(trace, ReplicateOptions(periods=periods))
+            return {"periods": periods}
     if draws and resample and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
         with suppress(InputError):
             describe_parts(trace.tables(), "days")

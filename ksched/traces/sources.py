@@ -13,7 +13,7 @@ from pathlib import Path
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
-from ksched.traces.data_sets import DATA_SETS, data_set_of, source_hint
+from ksched.traces.data_sets import DATA_SETS, DataSet, data_set_of, source_hint
 from ksched.traces.downloads import cache_folder, fetch, missing_files, terms_of_use
 from ksched.traces.formats import TraceFormat, format_names, trace_format
 from ksched.traces.known_files import dump_paths, refuse_known_file
@@ -22,6 +22,7 @@ from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
 PATH_VARIABLE = "KSCHED_TRACES"
+DEFAULT_VARIANT = "default"
 ARCHIVES = ("*.tar", "*.tar.*", "*.tgz", "*.zip", "*.7z")
 OWN_FILES = "convert a job table with `ksched traces import FILE`"
 
@@ -46,7 +47,7 @@ def load_trace(
     Args:
         source: A trace directory, a dump of a Kubernetes cluster, a name from :func:`available_traces`, or
             FORMAT:NAME for a public trace, such as ``swf:KTH-SP2-1996-2.1-cln``.
-            FORMAT alone suffices if it has one trace. A named workload such as ``philly-busy`` downloads
+            FORMAT alone selects its only or default trace. A named workload such as ``philly-busy`` downloads
             its files if they are neither in ``data`` nor in the cache. A dump may be a file, a folder, a list of
             them, or "-" for standard input.
         data: The folder of public traces (default: $KSCHED_DATA). It precedes the cache of downloads.
@@ -105,21 +106,39 @@ def load_trace(
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
 
 
-def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
-    """Build a named workload from the user's files, or else from the cache, downloading what that lacks."""
+def provide_files(data_set: DataSet, data: Path | None) -> tuple[Path, str]:
+    """Find a data set in the user's files, or else in the cache, downloading what that lacks.
+
+    Returns:
+        Its folder, and the SHA-256 of its main file.
+    """
     if data is not None and not data.exists():
         raise InputError("there is no such folder", where=str(data))
-    data_set = workload.data_set
     reader = trace_format(data_set.format)
     folder = _given_folder(data)
     is_first_use = False
     if folder is None or data_set.variant not in reader.variants(folder):
-        is_first_use = bool(missing_files(data_set))
+        is_first_use = bool(missing_files(DATA_SETS[data_set.name]))
         folder = fetch(data_set)
     digest = file_sha256(reader.variants(folder)[data_set.variant])
-    built = _built_workload(workload, folder, digest)
     if is_first_use:
-        sys.stderr.write(terms_of_use(built.manifest) + "\n")
+        sys.stderr.write(terms_of_use(_source_trace(data_set.trace_name, folder, digest).manifest) + "\n")
+    return folder, digest
+
+
+def provide_trace(name: str, data: Path | None) -> str:
+    """Return a trace's full name. openb's workloads need no edit, so they are downloaded like named workloads."""
+    if name == "openb":
+        name = DATA_SETS[name].trace_name
+    format_name, _, variant = name.partition(":")
+    if format_name == "openb" and (data_set := data_set_of(format_name, variant)):
+        provide_files(data_set, data)
+    return name
+
+
+def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
+    """Build a named workload, downloading its files if they are missing."""
+    built = _built_workload(workload, *provide_files(workload.data_set, data))
     # Tables are immutable, but a caller may replace the manifest of its trace.
     return Trace(built.manifest, built.where, built.table)
 
@@ -137,7 +156,7 @@ def _source_trace(source: str, folder: Path, digest: str) -> Trace:
 
 
 def read_format(name: str, variant: str = "", data: Path | None = None, initial: Path | None = None) -> Trace:
-    """Read one trace of a public format. An empty ``variant`` selects the only one."""
+    """Read one trace of a public format. An empty ``variant`` selects the default or only one."""
     if initial is None:
         reader = trace_format(name)
     elif name == "audit-log":
@@ -153,6 +172,8 @@ def read_format(name: str, variant: str = "", data: Path | None = None, initial:
         there = list(reader.variants(folder))
         if not there:
             raise _nothing_found(reader, folder)
+        if DEFAULT_VARIANT in there:
+            there = [DEFAULT_VARIANT]
         if len(there) > 1:
             listed = ", ".join(there[:12]) + (" ..." if len(there) > 12 else "")
             raise InputError(f"there are several traces of {name}", hint=f"write {name}:NAME with one of: {listed}")

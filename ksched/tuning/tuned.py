@@ -344,7 +344,7 @@ def _samples(plan: Plan) -> set[tuple[str, str]]:
 
 
 def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun]:
-    """List the runs on a resampled trace of which the search has seen some jobs, in whichever draw."""
+    """List the runs that could give a verdict on a recorded trace of which the search has seen some jobs."""
     arriving_jobs = cache(_arriving_jobs)
     trained_on = {_undrawn(spec) for spec in training.selected}
 
@@ -353,8 +353,11 @@ def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun
         related = (other for other in trained_on if other.source == trace.source)
         return any(arriving_jobs(trace) & arriving_jobs(other) for other in related)
 
-    resampled = [run for run in evaluation.runs if "resampled" in run.spec.config.get("replicate", ())]
-    return [run for run in resampled if is_seen(_undrawn(run.spec))]
+    def gives_verdict(spec: RunSpec) -> bool:
+        replicate = spec.config.get("replicate", {})
+        return "resampled" in replicate or replicate.get("kind") == "period"
+
+    return [run for run in evaluation.runs if gives_verdict(run.spec) and is_seen(_undrawn(run.spec))]
 
 
 class _EditedTrace(NamedTuple):

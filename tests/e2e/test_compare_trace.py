@@ -31,9 +31,9 @@ class Place:
 OUTPUT = ("-o", "out", "-j", "1", "--no-figures")
 
 
-def write_jobs(name, gap, **columns):
-    run = np.random.default_rng(1).choice([20, 60, 300], 50)
-    jobs = pd.DataFrame({"submit": gap * np.arange(50), "run": run, "cpu": 4, "mem_gb": 1, **columns})
+def write_jobs(name, gap, count=50, **columns):
+    run = np.random.default_rng(1).choice([20, 60, 300], count)
+    jobs = pd.DataFrame({"submit": gap * np.arange(count), "run": run, "cpu": 4, "mem_gb": 1, **columns})
     write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8}]), Path(name))
 
 
@@ -53,11 +53,11 @@ def compare(cli, *words):
 @pytest.mark.parametrize(
     ("given", "studied", "rivals"),
     [
-        (["mine.py"], ["mine"], ["shortest-oracle"]),
+        (["mine.py"], ["mine"], ["shortest-oracle+Backfill"]),
         (["place.py"], ["place"], ["best-fit"]),
         (["both.py:Place"], ["Place"], ["best-fit"]),
-        (["mine.py+place.py"], ["mine+place"], ["shortest-oracle+best-fit"]),
-        (["mine.py", "place.py"], ["mine", "place"], ["shortest-oracle", "best-fit"]),
+        (["mine.py+place.py"], ["mine+place"], ["shortest-oracle+Backfill+best-fit"]),
+        (["mine.py", "place.py"], ["mine", "place"], ["shortest-oracle+Backfill", "best-fit"]),
         (["best-fit"], ["best-fit"], []),
     ],
 )
@@ -71,7 +71,7 @@ def test_a_policy_meets_the_default_and_a_rival_of_its_kind(given, studied, riva
 def test_the_rival_is_no_oracle_if_jobs_request_a_run_time():
     write_jobs("limited", 70, time_limit=400)
     experiment = load_experiment("limited", study=TraceStudy(("mine.py",)))
-    assert experiment.axis_values["policy"][-1] == "shortest-first"
+    assert experiment.axis_values["policy"][-1] == "shortest-first+Backfill"
 
 
 @pytest.mark.slow
@@ -90,6 +90,10 @@ def test_a_load_scales_the_arrivals(loads):
         ("jobs --policy empty.py", "no plugin"),
         ("jobs --policy missing.py", "missing.py"),
         *((f"jobs --load {load}", "not a positive number") for load in ("0", "-1", "nan", "inf", "high", "1,")),
+        ("jobs --rival fcfs", "needs a policy under study"),
+        ("jobs --policy mine.py --rival Unknown", "--rival"),
+        ("jobs --metric job_wait_p98", "did you mean"),
+        ("it.yaml --metric makespan", "primary: [makespan]"),
         ("it.yaml --load 2", "edit: {load: 2}"),
         ("it.yaml --policy mine.py", "--policy applies to a trace"),
         ("it.yaml", "no policy 'other'"),
@@ -107,7 +111,7 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
     assert finding.startswith("mine is better than default") and "21 runs done" in progress
-    assert re.search(r"Against shortest-oracle \(.*?\), it is equal", finding)
+    assert re.search(r"Against shortest-oracle\+Backfill \(.*?\), it is equal", finding)
 
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(-jobs.estimate_s)"))
     finding, progress = compare(cli, *words)
@@ -119,12 +123,79 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
     assert {spec.run_id for spec in copied.selected} == {run.run_id for run in ksched.open_results("out").finished}
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
     Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
     finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")
     assert list(ksched.open_results("out").axes["policy"]) == ["default", "mine", "shortest-remaining-time"]
     assert finding.startswith("mine against default in mean job wait: no verdict on load 1 and load 2.")
+    assert re.search(r"Against shortest-remaining-time: .* on load 1 .* on load 2 .* suspension costs 60 s", finding)
+
+
+@pytest.mark.slow
+def test_a_long_trace_is_replayed_once_for_each_policy(cli):
+    write_jobs("long", 140, count=400)
+    words = ("long", "--policy", "mine.py", "--rival", "fcfs", "--metric", "job completion mean")
+    finding, progress = compare(cli, *words)
+    assert re.match(
+        r"mine is better than default: \S+ lower mean JCT.* of 12 periods.* Against fcfs .* better", finding
+    )
+    assert "3 runs done" in progress and "draws" not in progress
+
+    # A difference that is not significant is no reason for draws.
+    Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(jobs.id % 2)"))
+    finding, progress = compare(cli, *words)
+    assert "not significant" in finding
+    assert "1 runs done" in progress and "draws" not in progress
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("gap", "count", "reason"), [(70, 50, "too short"), (90, 200, "too congested")])
+def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap, count, reason):
+    monkeypatch.setattr("ksched.experiments.of_trace._DRAWS", 2)
+    write_jobs("other", gap, count=count)
+    finding, progress = compare(cli, "other", "--policy", "mine.py", "--rival", "default")
+    assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding
+
+
+def write_shares():
+    jobs = pd.DataFrame({"submit": 0, "run": 1, "cpu": 1, "mem_gb": 1, "gpus": [0.3, 0.45, 0.8, 1, 1, 2] * 6})
+    nodes = [{"name": f"n{number}", "cpu": 64, "mem_gb": 64, "gpus": 4} for number in range(8)]
+    write_trace(from_jobs(jobs, nodes, manifest={"replay_mode": "inflate"}), Path("shares"))
+
+
+@pytest.mark.slow
+def test_a_filled_cluster_is_judged_by_its_idle_gpus(cli):
+    write_shares()
+    finding, progress = compare(cli, "shares", "--policy", "GpuRandom")
+    pods = ksched.open_results("out").table("pods").dropna(subset="node")
+    idle = 100 - pods.groupby("policy", observed=True)["gpu_milli"].sum() / 6 / 320
+    first, second, *_ = finding.split(". ")
+    assert first.startswith(
+        f"GpuRandom leaves {idle['GpuRandom']:.1f}% of the GPUs idle, and default {idle['default']:.1f}%"
+    )
+    assert second.startswith(f"Against FGD ({idle['FGD']:.1f}%)")
+    assert "18 runs done" in progress
+    assert "score: {FGD: 101, GpuBestFit: 1}" in Path("out/experiment.yaml").read_text()
+
+
+@pytest.mark.slow
+def test_refusing_awkward_pods_does_not_win(cli):
+    write_shares()
+    Path("picky.py").write_text(
+        PLACE
+        + "    def filter(self, cycle, pod, nodes):\n        return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)\n"
+    )
+    finding, _ = compare(cli, "shares", "--policy", "picky.py")
+    assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
+
+
+@pytest.mark.slow
+def test_a_published_score_without_its_tie_breaker_is_named():
+    write_shares()
+    Path("it.yaml").write_text("name: it\ntrace: shares\npolicy: {score: {FGD: 1}}\n")
+    with pytest.warns(UserWarning, match="FGD: 101, GpuBestFit: 1"):
+        make_plan(load_experiment("it.yaml"))
 
 
 @pytest.mark.slow

@@ -23,6 +23,7 @@ from ksched.report.analysis.diagnosis import (
     workload_profile,
 )
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
 from ksched.report.data.job_classes import Rows
@@ -57,6 +58,8 @@ class Collected:
     """cell -> (metric, part) -> its value over all jobs of the replay, if the metric leaves some out."""
     times_by_period: dict[tuple[str, str], Floats] = field(default_factory=dict)
     """(workload, policy) -> the jobs' total wait and JCT in each period of arrival, on a resampled trace itself."""
+    period_waits: dict[tuple[str, str], PeriodWaits] = field(default_factory=dict)
+    """By (workload, policy), where the replicates are periods."""
     overlap: list[dict[str, Any]] = field(default_factory=list)
     censoring: list[dict[str, Any]] = field(default_factory=list)
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
@@ -112,6 +115,9 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                 collected.overall[workload, first, policy] = _over_all_jobs(collected, stored, known)
                 if first == ALL_WINDOWS and workload in grid.resampled and stored.run.pending_time_meaningful:
                     collected.times_by_period[workload, policy] = sum_by_period(stored.measured.job_records)
+                if workload in grid.periodic:
+                    periods = grid.runs_of(workload, policy)
+                    collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:

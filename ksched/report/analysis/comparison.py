@@ -31,8 +31,10 @@ from ksched.report.analysis.estimates import (
     trace_objection,
     typical_of,
     why_no_bootstrap,
+    why_parts_give_no_test,
 )
 from ksched.report.analysis.grid import Grid, baseline_of, joined
+from ksched.report.analysis.periods import PeriodWaits
 from ksched.report.analysis.primary import (
     Key,
     asked_about,
@@ -40,6 +42,7 @@ from ksched.report.analysis.primary import (
     declared_primary,
     default_primary,
     find_name,
+    idle_capacity,
     leading_metrics,
     named_primary,
 )
@@ -126,10 +129,10 @@ class Comparison:
         refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
         work: The work done, by (policy, workload) and seed.
         profiles: Each workload's size and load in each of the baseline's runs.
-        replicate_kinds: "window" or "draw" for each workload that the seed selects.
+        replicate_kinds: "period", "window" or "draw" for each workload that the seed selects.
         variants: The axes whose values make variants of policies.
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
-            ``per_replay`` then hold the value of all windows measured together.
+            ``per_replay`` then hold the value of all windows measured together. Periods are such windows.
         resampled: The workloads whose pairs are draws of a recorded trace, with "days" or "users". These then hold
             the values of the trace itself. ``typical*`` is its own change, with a bootstrap interval; the other
             intervals and tests are NaN, and the counts of draws are no evidence.
@@ -170,6 +173,7 @@ class Comparison:
     _per_replay: pd.DataFrame | None = field(default=None, repr=False, compare=False)
     resampled: Mapping[str, str] = field(default_factory=dict)
     _times_by_period: Mapping[tuple[str, str], Floats] = field(default_factory=dict, repr=False, compare=False)
+    _period_waits: Mapping[tuple[str, str], PeriodWaits] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def per_replay(self) -> pd.DataFrame:
@@ -218,7 +222,7 @@ class Comparison:
 
     @property
     def replicate_name(self) -> str:
-        """The term for one pair of runs: seed, window or draw; replicate if that differs between workloads."""
+        """The term for one pair of runs: seed, period, window or draw; replicate if workloads differ in that."""
         kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
@@ -390,6 +394,7 @@ def compare(
         variants=grid.variants,
         resampled={w: grid.replicate(w)["resampled"] for w in grid.resampled},
         _times_by_period=collected.times_by_period,
+        _period_waits=collected.period_waits,
     )
 
 
@@ -412,7 +417,11 @@ def change_between(comparison: Comparison, workload: str, key: Key, policy: str,
         if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
             return TypicalChange()
         return trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
-    if workload in comparison.continuous or len(paired.drop_duplicates()) < 2:
+    if grid is not None and workload in grid.continuous:
+        obstacle = why_parts_give_no_test(grid, comparison._period_waits, metric, workload, (policy, rival))
+        if obstacle or grid.is_tuned(workload, policy) or grid.is_tuned(workload, rival):
+            return TypicalChange()
+    if len(paired.drop_duplicates()) < 2:
         return TypicalChange()
     return typical_of(metric, values, reference)
 
@@ -445,7 +454,7 @@ def _family(
     else:
         timed = any(run.pending_time_meaningful for run in results.finished)
         usual = default_primary(by_pressure(per_run, grid.baseline), timed=timed)
-        family = [*asked_about(results.experiment), *(leading_metrics(defined) or usual)]
+        family = [*asked_about(results.experiment), *idle_capacity(results), *(leading_metrics(defined) or usual)]
     return [key for key in family if key in defined]
 
 

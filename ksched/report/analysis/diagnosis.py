@@ -218,3 +218,11 @@ def _strings(value: Any) -> Iterator[str]:
     elif isinstance(value, Mapping | list):
         for inner in value.values() if isinstance(value, Mapping) else value:
             yield from _strings(inner)
+
+
+def count_suspensions(run: Run) -> int:
+    """Count how often a job policy stopped a job. Kueue enforces quotas under every policy, and does not count."""
+    if "job_events" not in run.counts:
+        return 0
+    events = run.table("job_events", ["action", "plugin"])
+    return int(((events["action"] == "suspend") & (events["plugin"] != "Kueue")).sum())

@@ -1,4 +1,4 @@
-"""Estimate the difference between two policies in one metric, from seeds, draws or the windows of one replay."""
+"""Estimate the difference between two policies in one metric, from seeds, draws or the parts of one replay."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from ksched.report import statistics
-from ksched.report.analysis import unmeasured
+from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.grid import Grid
 from ksched.report.data.windows import ALL_WINDOWS
@@ -21,16 +21,17 @@ from ksched.report.statistics.signed_ranks import TypicalChange, fewest_replicat
 
 WINDOWS = "the windows of one replay are not independent"
 OPPOSITE_MEANS = "the means point the other way"
+OPPOSITE_REPLAY = "the whole replay points the other way"
 NOT_OVERALL = "the jobs that are not measured offset it"
 FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
 TUNED_ON_TRACE = "the policy was tuned on this trace"
-OBJECTIONS = (OPPOSITE_MEANS, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
+OBJECTIONS = (OPPOSITE_MEANS, OPPOSITE_REPLAY, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
 """Why a significant change has no verdict. A row's note begins with the objection."""
 NO_OWN_REPLAY = "the trace itself has no value"
 FEW_USERS = f"the trace has fewer than {trace_bootstrap.PARTS} users"
 FEW_BLOCKS = "these draws of ksched 0.5.0 have too few blocks (run the experiment again)"
 NOT_IN_DRAWS = "no draw repeats the difference"
-NO_INTERVAL = (WINDOWS, NO_OWN_REPLAY, FEW_USERS, FEW_BLOCKS, NOT_IN_DRAWS)
+NO_INTERVAL = (WINDOWS, NO_OWN_REPLAY, FEW_USERS, FEW_BLOCKS, NOT_IN_DRAWS, periods.CONGESTED, periods.UNTESTED_METRIC)
 """Why a difference has no interval, however many replicates there are. A row's note begins with the reason."""
 WAIT_OFFSET_S = 1.0
 """Added to a pair of waits of which one is zero, before their ratio is taken."""
@@ -70,7 +71,12 @@ class Estimate:
     def whole_row(self) -> dict[str, float]:
         """Return :meth:`as_row` for the values over all jobs."""
         assert self.whole is not None
-        return _exact(self.whole.value, self.whole.baseline).as_row()
+        return exact_row(self.whole.value, self.whole.baseline)
+
+
+def exact_row(value: float, baseline: float) -> dict[str, float]:
+    """Return two values and their difference, without an interval, under their names in a comparison's frame."""
+    return _exact(value, baseline).as_row()
 
 
 def typical_row(typical: TypicalChange) -> dict[str, float]:
@@ -104,8 +110,7 @@ def estimate(
     policy, workload, _, part = key
     sides = (policy, grid.baseline)
     typical = typical_of(metric, values, baseline)
-    counts = TypicalChange(lower=typical.lower, tied=typical.tied, higher=typical.higher)
-    n = counts.lower + counts.tied + counts.higher
+    counts = _only_counts(typical)
     seeds = [pair for pair, _ in grid.of(workload)]
     on_trace = (math.nan, math.nan)
     if all((workload, ALL_WINDOWS, side) in collected.values for side in sides):
@@ -115,13 +120,12 @@ def estimate(
         return unmeasured.check(*(collected.overall_of(workload, pairs, side, metric.name, part) for side in sides))
 
     if workload in grid.continuous:
-        itself = _exact(*on_trace)
-        found = itself.found
-        if found.n and len(seeds) > 1:
-            note = WINDOWS if found.difference or counts.tied < n else statistics.TIED
-            found = replace(found, n=max(n, 1), note=note)
-        return Estimate(found, itself.relative, counts, over_all_jobs([ALL_WINDOWS]))
-    if workload in grid.resampled:
+        obstacle = why_parts_give_no_test(grid, collected.period_waits, metric, workload, sides)
+        result = replace(_of_one_replay(on_trace, typical, obstacle), whole=over_all_jobs([ALL_WINDOWS]))
+        objection = OPPOSITE_REPLAY if np.sign(result.found.difference) != np.sign(typical.estimate) else ""
+        if any(grid.is_tuned(workload, side) for side in sides):
+            objection = TUNED_ON_TRACE
+    elif workload in grid.resampled:
         result = _of_resampled(grid.replicate(workload), metric, on_trace, values, baseline, counts)
         result = replace(result, whole=over_all_jobs([ALL_WINDOWS]))
         objection = trace_objection(grid, collected.times_by_period, metric, workload, sides)
@@ -135,6 +139,37 @@ def estimate(
         objection = NOT_OVERALL
     has_sign = result.typical.low > 0 or result.typical.high < 0
     return replace(result, objection=objection) if has_sign else result
+
+
+def _of_one_replay(on_trace: tuple[float, float], typical: TypicalChange, obstacle: str) -> Estimate:
+    """Estimate the difference of a whole replay. Its parts give the test, unless there is an ``obstacle``."""
+    itself = _exact(*on_trace)
+    if not itself.found.n:
+        return itself
+    note = obstacle
+    if not (itself.found.difference or typical.lower or typical.higher):
+        note = statistics.TIED
+    found = replace(itself.found, n=max(typical.lower + typical.tied + typical.higher, 1), note=note)
+    return Estimate(found, itself.relative, _only_counts(typical) if note else typical)
+
+
+def _only_counts(typical: TypicalChange) -> TypicalChange:
+    return TypicalChange(lower=typical.lower, tied=typical.tied, higher=typical.higher)
+
+
+def why_parts_give_no_test(
+    grid: Grid,
+    period_waits: Mapping[tuple[str, str], periods.PeriodWaits],
+    metric: Metric,
+    workload: str,
+    sides: Sequence[str],
+) -> str:
+    """Say why the windows or periods of two policies' replays cannot test a metric; "" if they can."""
+    if len(grid.of(workload)) == 1:
+        return statistics.SINGLE
+    if workload not in grid.periodic:
+        return WINDOWS
+    return periods.why_no_test(metric.name, [period_waits[workload, side] for side in sides])
 
 
 def _of_resampled(
@@ -175,7 +210,7 @@ def trace_objection(
     grid: Grid, times_by_period: Mapping[tuple[str, str], Floats], metric: Metric, workload: str, sides: Sequence[str]
 ) -> str:
     """Return what speaks against a significant difference between two policies on a resampled trace, or ""."""
-    if any(run.run_id in grid.tuned_runs for policy, run in grid.resampled[workload].items() if policy in sides):
+    if any(grid.is_tuned(workload, side) for side in sides):
         return TUNED_ON_TRACE
     own, other = (times_by_period.get((workload, side)) for side in sides)
     if own is None or other is None or not unmeasured.is_job_time(metric):

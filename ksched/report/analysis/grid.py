@@ -8,7 +8,7 @@ from typing import Any
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
-from ksched.report.data.windows import ALL_WINDOWS, pool_windows
+from ksched.report.data.windows import ALL_WINDOWS, PERIOD, pool_windows
 
 
 def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
@@ -50,6 +50,7 @@ class Grid:
         variants: Axes that the baseline does not name and that change only policies. Their values make variants of the
             policies that use them; the baseline has their first values.
         continuous: The workloads whose pairs are windows of one replay per policy.
+        periodic: Those of them whose windows are periods.
         resampled: The workloads whose pairs are draws of a recorded trace, each with the trace's own run by policy.
         tuned_runs: The IDs of the runs whose policy was tuned on their recorded trace.
     """
@@ -89,6 +90,7 @@ class Grid:
             for workload, pairs in self.pairs.items()
             if all(run.is_window_of_replay for runs in pairs.values() for run in runs.values())
         )
+        self.periodic = frozenset(name for name in self.continuous if self.replicate(name)["kind"] == PERIOD)
         others = sorted((p for p in policies if p != self.baseline), key=lambda p: policies[p])
         self.policies = (self.baseline, *others) if self.baseline in policies else tuple(others)
         self.workloads = tuple(sorted(order, key=lambda w: order[w]))
@@ -118,6 +120,14 @@ class Grid:
     def of(self, workload: str) -> list[tuple[str, dict[str, Run]]]:
         """Return (pair, policy -> run) of a workload, by seed."""
         return sorted(self.pairs.get(workload, {}).items(), key=lambda item: natural_key(item[0]))
+
+    def runs_of(self, workload: str, policy: str) -> list[Run]:
+        """List a policy's replicates on a workload, by seed."""
+        return [runs[policy] for _, runs in self.of(workload) if policy in runs]
+
+    def is_tuned(self, workload: str, policy: str) -> bool:
+        """Return whether a policy was tuned on the recorded trace of a workload."""
+        return any(run.run_id in self.tuned_runs for run in self.runs_of(workload, policy))
 
     def replicate(self, workload: str) -> Mapping[str, Any]:
         """Return the description of a workload's first window or draw."""

@@ -21,6 +21,7 @@ from ksched.report.metrics.registry import Metric
 Key = tuple[str, str]
 """(metric, part)"""
 
+IDLE = "idle_final"
 _OF_PODS = ("scheduled_pods", "job_wait_mean", "job_wait_p99")
 _OF_RESOURCE = ("stranded", "imbalance")
 _LAST = ("makespan", "failed_pods")
@@ -31,6 +32,15 @@ def asked_about(experiment: Mapping[str, Any]) -> list[Key]:
     about = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
     settings = {**experiment, **(experiment.get("axes") or {})}
     return [(metric, "") for key, metrics in about.items() if settings.get(key) for metric in metrics]
+
+
+def idle_capacity(results: Results) -> list[Key]:
+    """Return the metric that judges a filled cluster: the idle share of the resource that all runs inflate."""
+    resources = {(run.config.get("replay") or {}).get("resource") for run in results.finished}
+    is_filled = all(run.trace.get("mode") == "inflate" for run in results.finished)
+    if not is_filled or len(resources) != 1:
+        return []
+    return [(IDLE, resources.pop() or "gpu")]
 
 
 def leading_metrics(defined: Container[Key]) -> list[Key]:
@@ -63,7 +73,8 @@ def primary_names(results: Results, known: Mapping[str, Metric]) -> list[str]:
     """Name the primary metrics without their parts, which needs no table of a run."""
     keys = [find_name(text, known, where=results.where("primary")) for text in declared_primary(results)]
     timed = any(run.pending_time_meaningful for run in results.finished)
-    return [name for name, _ in keys or [*asked_about(results.experiment), *default_primary([""], timed=timed)]]
+    defaults = [*asked_about(results.experiment), *idle_capacity(results), *default_primary([""], timed=timed)]
+    return [name for name, _ in keys or defaults]
 
 
 def named_primary(
@@ -90,16 +101,23 @@ def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
     """Resolve a user's spelling to (metric, part or ""): ``pending_p99``, ``pending p99``, ``imbalance_mean.gpu``, or
     its title. Raise InputError with the nearest name for anything else."""
     text = str(text)  # YAML may have read it as a number
-    spoken = {_plain(metric.title): name for name, metric in known.items()} | {_plain(name): name for name in known}
+    spoken = spellings(known)
     for name, dot, part in ((text, "", ""), text.partition(".")):
-        if _plain(name) in spoken and (part or not dot):
-            return spoken[_plain(name)], part.strip()
-    guess = nearest(_plain(text), spoken)
+        if plain_name(name) in spoken and (part or not dot):
+            return spoken[plain_name(name)], part.strip()
+    guess = nearest(plain_name(text), spoken)
     hint = f"did you mean {spoken[guess]!r}?" if guess else f"metrics: {', '.join(known)}"
     raise InputError(f"there is no metric {text!r}", where=where, hint=hint)
 
 
-def _plain(text: str) -> str:
+def spellings(known: Mapping[str, Metric]) -> dict[str, str]:
+    """Map the :func:`plain_name` of each metric's title and name to its name."""
+    by_title = {plain_name(metric.title): name for name, metric in known.items()}
+    return by_title | {plain_name(name): name for name in known}
+
+
+def plain_name(text: str) -> str:
+    """Reduce a user's spelling to lower case and underscores."""
     return re.sub(r"[^a-z0-9]+", "_", text.lower()).strip("_")
 
 

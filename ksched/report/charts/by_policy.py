@@ -164,7 +164,8 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
         return []
     caption = "Dot: one run; bar: the mean."
     if workload in comparison.continuous:
-        caption = "Dot: one window; bar: all windows measured together, as in the tables."
+        kind = comparison.replicate_kinds[workload]
+        caption = f"Dot: one {kind}; bar: all {kind}s measured together, as in the tables."
     elif workload in comparison.resampled:
         caption = "Dot: one draw; bar: the trace itself."
     if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 ALL_WINDOWS = "all"
 """The seed of the windows of a replay taken together, and of a resampled trace itself."""
+PERIOD = "period"
+"""The kind of the windows that have equal lengths, and can give a verdict."""
 SEPARATE_WINDOWS = (
     "Each window was replayed separately, without the backlog, time of day and run-time history of the simulated "
     "cluster, and nothing arrived while it drained. Waits can be far too short, and a policy that favours new jobs can "
@@ -30,7 +32,7 @@ def select_window(run: Run) -> Run:
         return run
     if not seed.isdecimal():  # without plan.json there is one cell
         return pool_windows([select_window(replace(run, axes={"seed": str(n + 1)})) for n in range(len(windows))], run)
-    window = {"kind": "window", "index": int(seed), "continuous": True, **windows[int(seed) - 1]}
+    window = {"kind": run.replicate["kind"], "index": int(seed), "continuous": True, **windows[int(seed) - 1]}
     if window.get("includes_drain"):
         window["measure_to_us"] = max(window["measure_to_us"], run.t_end_us + 1)
     return replace(run, seed=int(seed), config={**run.config, "replicate": window})
@@ -45,7 +47,8 @@ def pool_windows(windows: Sequence[Run], like: Run | None = None) -> Run:
     drains = any(one.replicate.get("includes_drain") for one in windows)
     if drains and len(periods) == 1 and periods[0][0] == 0:
         return whole_replay(run)
-    pooled = {"kind": "window", "label": "whole replay", "continuous": True, "includes_drain": drains}
+    kind = windows[0].replicate["kind"]
+    pooled = {"kind": kind, "label": "whole replay", "continuous": True, "includes_drain": drains}
     pooled |= {"measure_from_us": periods[0][0], "measure_to_us": periods[-1][1], "periods": periods}
     return replace(run, config={**run.config, "replicate": pooled})
 

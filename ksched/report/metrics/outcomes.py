@@ -248,6 +248,14 @@ def _of_states(name: str, statistic: str) -> Metric:
     return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning)
 
 
+@metric("idle_final", title="Idle capacity, final", unit="%", better="lower")
+def idle_final(run: RunTables) -> Mapping[str, float]:
+    """Share of the cluster's capacity that no pod has requested at the end; defined only for `inflate` replays."""
+    if run.run.trace.get("mode") != "inflate" or not len(run.samples):
+        return {}
+    return {resource: 100 - 100 * float(run.samples[f"allocated_{resource}"].iloc[-1]) for resource in run.resources}
+
+
 @metric("nodes_used", title="Nodes used", unit="nodes")
 def nodes_used(run: RunTables) -> float:
     """Nodes that held at least one of the pods at some time."""
@@ -268,6 +276,7 @@ BUILT_IN: tuple[Metric, ...] = (
     makespan,
     goodput,
     *(_of_states(name, statistic) for name in _STATES for statistic in _OF_STATES),
+    idle_final,
     idle_gpu_final,
     fragmentation_final,
     fragmentation_ratio_final,

@@ -10,7 +10,9 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.primary import asked_about, leading_metrics
+from ksched.report.analysis.primary import IDLE, asked_about, idle_capacity, leading_metrics
+from ksched.report.analysis.rules import Violation
+from ksched.report.analysis.work import Gap
 from ksched.report.page.numbers import Scale, shared_scale
 from ksched.report.page.terms import display_name, name_of
 
@@ -143,6 +145,15 @@ def _is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
     return not all(math.isclose(comparison.mean(policy, *key), value, abs_tol=1e-9) for policy, value in sides)
 
 
+def gaps_beside(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Gap]:
+    """Return a policy's shortfalls, except those that a metric itself measures: idle capacity is work not done."""
+    gaps = comparison.shortfalls(policy, workload)
+    scarce = {work.resource for work in comparison.work.get((policy, workload), {}).values()}
+    if column.metric == IDLE and scarce == {column.part}:
+        return {other: gap for other, gap in gaps.items() if isinstance(gap, Violation)}
+    return gaps
+
+
 def work_mark(row: Mapping[str, Any]) -> str:
     """Return the mark of a difference that favours the side that did less work."""
     return "" if row["comparable"] else UNEQUAL_WORK
@@ -165,7 +176,9 @@ def separating_column(comparison: Comparison) -> Column:
     correction covers this selection.
     """
     columns = headline_columns(comparison)
-    chosen = comparison.primary if comparison.declared else asked_about(comparison.results.experiment)
+    chosen = comparison.primary
+    if not comparison.declared:
+        chosen = (*asked_about(comparison.results.experiment), *idle_capacity(comparison.results))
     differing = []
     for column in columns:
         verdicts = set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}

@@ -9,7 +9,7 @@ from statistics import fmean
 
 from ksched.common import nouns
 from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
-from ksched.report.analysis.diagnosis import is_synthetic, seed_variation
+from ksched.report.analysis.diagnosis import count_suspensions, is_synthetic, seed_variation
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
@@ -17,12 +17,13 @@ from ksched.report.page.headlines import Column, is_all_resampled, separating_co
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
 from ksched.result_directory.layout import POLICIES_FILE, read_json
+from ksched.units import SECOND
 
 MOST_NAMED = 3
 """Workloads that are described on the first screen."""
 _ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
 _DAY_US = 86_400_000_000
-_VARIED = {"window": "windows of the trace", "draw": "draws of the generator"}
+_VARIED = {"period": "periods of the trace", "window": "windows of the trace", "draw": "draws of the generator"}
 
 
 def workload_title(comparison: Comparison, workload: str) -> str:
@@ -53,7 +54,7 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
     )
     if run.replicate:
         per_replicate = "" if workload in comparison.resampled else f", mean per {run.replicate['kind']}"
-        text += ", measured windows" if workload in comparison.continuous else per_replicate
+        text += f", measured {run.replicate['kind']}s" if workload in comparison.continuous else per_replicate
     text += f": {nouns.count(round(jobs), 'job', ',')} ({nouns.count(round(pods), 'pod', ',')})"
     text += f" on {nouns.count(round(nodes), 'node', ',')}"
     text += f", submitted over {scale('s', span).value(span)}." if span else "."
@@ -80,7 +81,7 @@ def scope(comparison: Comparison) -> str:
         if comparison.replicate_kinds.keys() == comparison.continuous:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
-            opening = f"Values are those of {extent} {count} windows."
+            opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
         elif comparison.resampled:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
@@ -94,6 +95,30 @@ def scope(comparison: Comparison) -> str:
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")
     return " ".join([*sentences, *_percentile_note(comparison, [separating_column(comparison)])])
+
+
+def suspension_cost(comparison: Comparison) -> list[str]:
+    """State how often the policies suspended jobs that resume, and what that cost; nothing if none did."""
+    counts: dict[str, list[int]] = {}
+    costs_s = set()
+    for by_policy in comparison.runs.values():
+        for policy, runs in by_policy.items():
+            for run in runs:
+                cluster = run.config.get("cluster") or {}
+                if "job_events" not in run.counts or cluster.get("on_preemption") == "restart":
+                    continue
+                count = count_suspensions(run)
+                counts.setdefault(policy, []).append(count)
+                if count:
+                    costs_s.add((cluster.get("job_overheads") or {}).get("suspend", 0) / SECOND)
+    if not costs_s:
+        return []
+    cost = " or ".join(f"{cost_s:g} s" for cost_s in sorted(costs_s))
+    if not any(costs_s):
+        cost = "nothing (see job_overheads)"
+    means = [f"{policy} {math.ceil(fmean(per_run)):,}" for policy, per_run in counts.items() if any(per_run)]
+    more = ", ..." if len(means) > MOST_NAMED else ""
+    return [f"A suspension costs {cost}; suspensions per replay: {', '.join(means[:MOST_NAMED])}{more}."]
 
 
 def _resampled_parts(comparison: Comparison, workload: str) -> str:

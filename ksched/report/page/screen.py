@@ -16,6 +16,7 @@ from ksched.common.nouns import count
 from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.data.windows import PERIOD
 from ksched.report.page import dump_warnings, summary, validity
 from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import (
@@ -84,7 +85,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     # `compare` has printed this warning before the runs.
     tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
     few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name, is_all_resampled(comparison))
-    earlier = validity.NEEDS_DRAWS if comparison.continuous else few
+    earlier = validity.NEEDS_DRAWS if comparison.continuous and comparison.replicate_name != PERIOD else few
     most_lines = MOST_LINES - math.ceil(len(f"warning: {earlier}") / width) * bool(earlier)
     console = Console(width=width, file=io.StringIO())
 

@@ -15,7 +15,7 @@ from ksched.report.analysis.grid import joined
 from ksched.report.analysis.rules import Violation
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.evidence import evidence, qualified, resolution, trade_off, whole_note
-from ksched.report.page.focus import focus_finding
+from ksched.report.page.focus import finding_column, focus_finding
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
@@ -23,6 +23,7 @@ from ksched.report.page.headlines import (
     change_name,
     column_name,
     column_scale,
+    gaps_beside,
     headline_columns,
     mean_text,
     rows_of,
@@ -30,7 +31,7 @@ from ksched.report.page.headlines import (
 )
 from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_sentence
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
-from ksched.report.page.overview import MOST_NAMED, scope
+from ksched.report.page.overview import MOST_NAMED, scope, suspension_cost
 from ksched.report.page.record_check import mismatch_sentence
 from ksched.report.page.terms import Significance, caveat, clause, is_resampled, name_of, row_name, significance
 from ksched.report.page.validity import cannot_separate, rule_conflict
@@ -123,23 +124,24 @@ def main_finding(comparison: Comparison) -> str:
     contradictions = _contradictions(comparison) if len(comparison.frame) else []
     work = [*empty, *less_work_sentences(comparison)]
     answer = [focus, *work] if focus else [*work, _answer(comparison)]
-    return " ".join([*axes, *answer, *contradictions, *best, *limits])
+    return " ".join([*axes, *answer, *suspension_cost(comparison), *contradictions, *best, *limits])
 
 
 def less_work_sentences(comparison: Comparison) -> list[str]:
     """Report which policies broke a rule or did less work than another, and by how much."""
     sentences = {}
     violations = []
+    column = finding_column(comparison)
     for policy in comparison.policies:
         # A policy that placed no pod has a sentence of its own.
         workloads = [
             w
             for w in comparison.workloads
-            if comparison.shortfalls(policy, w) and (policy, w) not in comparison.refusals
+            if gaps_beside(comparison, policy, w, column) and (policy, w) not in comparison.refusals
         ]
         if not workloads:
             continue
-        other, gap = next(iter(comparison.shortfalls(policy, workloads[0]).items()))
+        other, gap = next(iter(gaps_beside(comparison, policy, workloads[0], column).items()))
         scope = f" on {workloads[0]}" if len(comparison.workloads) > 1 else ""
         if isinstance(gap, Violation):
             violations.append(f"{policy} {gap.against(other)}{scope} ({gap}).")

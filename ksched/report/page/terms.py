@@ -51,6 +51,7 @@ TERMS: Mapping[str, str] = {
         for by in ("class", *OWNERS)
         for statistic in ("mean", "p99")
     },
+    "idle_final": "idle {part} capacity",
     "pending_censored": "pods with censored wait",
     "unscheduled_by_reason": "unscheduled pods ({part})",
     "goodput": "{part} goodput",
@@ -144,7 +145,7 @@ class Significance(Enum):
     ONE_SEED = "a single pair has no interval"
     FEW = "too few replicates for an interval"
     ONE_RUN = "all seeds give the same run"
-    ONE_REPLAY = "windows, and some draws of a trace, have no interval"
+    ONE_REPLAY = "windows, and some periods or draws of a trace, have no interval"
 
 
 def significance(row: Mapping[str, Any]) -> Significance:

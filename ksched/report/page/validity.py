@@ -10,17 +10,19 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
-from ksched.report.analysis.primary import leading_metrics
+from ksched.report.analysis.periods import CONGESTED, TESTED_METRICS, UNTESTED_METRIC
+from ksched.report.analysis.primary import leading_metrics, plain_name, spellings
 from ksched.report.analysis.rules import HANDOVER, KEY, Rules, preempt_differently
 from ksched.report.analysis.work import TOLERANCE, rules_by_seed
 from ksched.report.data.windows import method_warnings
-from ksched.report.metrics.registry import RESOURCE_NAMES
+from ksched.report.metrics.registry import RESOURCE_NAMES, all_metrics
 from ksched.report.page.headlines import is_all_resampled, ordered
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.signed_ranks import fewest_replicates
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 
-NEEDS_DRAWS = "windows give no verdict; for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
+NEEDS_DRAWS = "windows give no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"
+_USE_DRAWS = "for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
 _EDIT_NOTE = "the named workload "
@@ -205,7 +207,8 @@ def _replication(comparison: Comparison) -> list[str]:
         if _measured_in_part(comparison, comparison.workloads):
             return [f"Every {comparison.replicate_name} gives the same differences, which have no confidence interval."]
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
-    rows = decided[(decided["family"] == PRIMARY) & ~decided["workload"].isin(comparison.continuous)]
+    is_untestable = decided["note"].astype(str).str.startswith((WINDOWS, CONGESTED, UNTESTED_METRIC))
+    rows = decided[(decided["family"] == PRIMARY) & ~is_untestable]
     if not len(rows) or leading_metrics(comparison.defined):
         return []
     tests = min(comparison.test_count(*cell) for cell in zip(rows["policy"], rows["workload"], strict=True))
@@ -241,10 +244,30 @@ def _windows(comparison: Comparison) -> list[str]:
     found = method_warnings(comparison.results)
     if comparison.frame["note"].astype(str).str.startswith(WINDOWS).any():
         found.append(f"{capitalised(NEEDS_DRAWS)}.")
+    found += _periods(comparison)
     for reason in (FEW_BLOCKS, FEW_USERS):
         if comparison.frame["note"].astype(str).str.startswith(reason).any():
             found.append(f"There is no verdict, because {reason}.")
     return found
+
+
+def _periods(comparison: Comparison) -> list[str]:
+    """Warn of the primary differences that periods cannot test, and name the remedy."""
+    rows = comparison.frame[comparison.frame["family"] == PRIMARY]
+    notes = rows["note"].astype(str)
+    warnings = []
+    if congested := list(rows["policy"][notes.str.startswith(CONGESTED)].unique()):
+        warnings.append(f"No verdict on {listed(congested)}: {CONGESTED}. {capitalised(_USE_DRAWS)}.")
+    if comparison.declared and (text := untested_by_periods(rows["metric"][notes.str.startswith(UNTESTED_METRIC)])):
+        warnings.append(f"{capitalised(text)}.")
+    return warnings
+
+
+def untested_by_periods(metrics: Iterable[str]) -> str:
+    """Say which of some metrics get no verdict from periods; "" if all do."""
+    tested = spellings({name: metric for name, metric in all_metrics().items() if name in TESTED_METRICS})
+    untested = [name for name in dict.fromkeys(metrics) if plain_name(name) not in tested]
+    return f"periods give no verdict on {listed(untested)}; {_USE_DRAWS}" if untested else ""
 
 
 def describe_seed_variation(comparison: Comparison) -> str:

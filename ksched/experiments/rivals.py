@@ -1,0 +1,54 @@
+"""Choose the shipped policy that a policy under study has to beat.
+
+Each rival is the best of its kind in a measurement, which docs/guides/public-traces.md lists.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from ksched.experiments.policy_names import DEFAULT, is_profile_file, plugins_of, split_names
+from ksched.framework.configure import registry
+
+_ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
+_PLACING_POINTS = {"place", "filter", "score", "placementGenerate", "placementScore"}
+_ORDERING = {"requested": ["shortest-first", "Backfill"], "run-time": ["shortest-oracle", "Backfill"]}
+"""By the source of the run time estimates."""
+_PREEMPTIVE = ["shortest-remaining-time"]
+
+
+def rival_of(policy: str, *, estimates: str | None, preempts: bool, fills_gpus: bool) -> str:
+    """Name a rival that orders jobs, places pods or does both, as the policy does.
+
+    Args:
+        policy: The policy under study, as for ``--policy``.
+        estimates: The source of the run time estimates; None in a replay without times.
+        preempts: Whether the rival should suspend running jobs.
+        fills_gpus: Whether pods arrive until the cluster's GPUs are full.
+    """
+    points = extension_points(policy, "--policy")
+    names = []
+    if estimates is not None and points & _ORDERING_POINTS:
+        names += _PREEMPTIVE if preempts else _ORDERING[estimates]
+    if points & _PLACING_POINTS or not names:
+        names.append("FGD" if fills_gpus else "best-fit")
+    return "+".join(names)
+
+
+def orders_jobs(policy: str, where: str) -> bool:
+    """Return whether a named policy decides when jobs start, and not only where."""
+    return bool(extension_points(policy, where) & _ORDERING_POINTS)
+
+
+def extension_points(policy: str, where: str) -> set[str]:
+    """Return the extension points of a named policy's plugins. A profile's file counts as a score."""
+    if is_profile_file(Path(policy)):
+        return {"score"}
+    points = set()
+    for name in split_names(policy, where=where):
+        for plugin in plugins_of(name, where=where):
+            if plugin in registry.SCORING_STRATEGIES:
+                points.add("score")
+            elif plugin != DEFAULT:
+                points.update(registry.points_of(registry.find(plugin, where=where).cls))
+    return points
