@@ -28,7 +28,7 @@ def write_scores(suite: Suite, jobs: int | None) -> None:
             row[tail] = geometric_mean(measured.tails[tail].speedup(policy) for measured in measurements.values())
         rows[policy] = {name: None if math.isnan(value) else round(value, 3) for name, value in row.items()}
     content = {"version": suite.version, "policies": rows}
-    if suite.tails:
+    if suite.has_bounds:
         ceilings = {name: measured.ceiling() for name, measured in measurements.items()}
         ceilings = {"score": geometric_mean(ceilings.values())} | ceilings
         content["ceilings"] = {name: round(value, 3) for name, value in ceilings.items()}
@@ -38,7 +38,7 @@ def write_scores(suite: Suite, jobs: int | None) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("-j", "--jobs", type=int, help="worker processes (default: one per CPU)")
-    parser.add_argument("--suite", type=int, default=DEFAULT_SUITE, choices=[2, 3], help="default: %(default)s")
+    parser.add_argument("--suite", type=int, default=DEFAULT_SUITE, choices=[2, 3, 4], help="default: %(default)s")
     parser.add_argument("stages", nargs="*", help="default: all")
     given = parser.parse_args()
     for stage in given.stages or load_suite(given.suite).stages[given.suite]:

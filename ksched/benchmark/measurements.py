@@ -10,15 +10,15 @@ from statistics import geometric_mean
 import numpy as np
 import numpy.typing as npt
 
-from ksched.benchmark.suite import DEFAULT, Scenario, Suite, nominal_jct
+from ksched.benchmark.suite import DEFAULT, Scenario, Suite
 from ksched.report import statistics
 from ksched.report.analysis.comparison import SIGNIFICANT
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Work, WorkBySeed, shortfall
-from ksched.report.data.results import Results
-from ksched.report.metrics.registry import all_metrics
+from ksched.report.data.results import Results, RunTables
+from ksched.report.metrics.registry import Metric, all_metrics
 
 WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
 UNTESTED = "no CI"
@@ -34,7 +34,7 @@ class Measurements:
     """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
 
     If the replicates are windows of one replay, ``whole`` has each policy's value over all of it. ``tails`` has the
-    measurements of further metrics, and ``nominal`` each replicate's mean JCT without any waiting.
+    measurements of further metrics, and ``nominal`` each replicate's lower bound, such as its mean JCT without waiting.
     """
 
     values: Mapping[str, Sequence[float]]
@@ -71,8 +71,10 @@ class Measurements:
         return math.exp((self.logs(baseline) - self.logs(policy)).mean())
 
     def ceiling(self, baseline: str = DEFAULT) -> float:
-        """Return the speed-up of a cluster in which no job waits."""
-        return math.exp((self.logs(baseline) - np.log(self.nominal)).mean())
+        """Return the speed-up of a policy that reached the lower bound."""
+        if self.whole:
+            return self.whole[baseline] / self.nominal[0]
+        return math.exp((self.logs(baseline) - np.log(np.maximum(self.nominal, _FLOOR_S))).mean())
 
     def judge(self, policy: str, baseline: str) -> tuple[str, float, float]:
         """Return the verdict on a policy against one baseline, and the interval of its speed-up."""
@@ -97,20 +99,22 @@ def _confidence(policies: Sized) -> float:
     return 1 - SIGNIFICANT / max(len(policies) - 1, 1)
 
 
-def measure(results: Results, scenario: Scenario, tails: Iterable[str] = ()) -> Measurements:
-    """Compute a scenario's metric for all its runs. With ``tails``, also compute those metrics and the ceiling."""
+def measure(
+    results: Results, scenario: Scenario, tails: Iterable[str] = (), *, with_bound: bool = False
+) -> Measurements:
+    """Compute a scenario's metric for all its runs, the metrics ``tails``, and the bound if asked for."""
     policies = results.axes["policy"]
     grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in policies else policies[0]})
     objective = scenario.objective()
     tail_metrics = [all_metrics()[name] for name in tails]
-    measured = Values([objective, *tail_metrics, nominal_jct] if tail_metrics else [objective])
+    measured = Values([objective, *tail_metrics])
     measured.add(grid, per_window=[objective])
     replicates = [(workload, seed) for workload in grid.workloads for seed, _ in grid.of(workload)]
 
-    def values_of(metric: str) -> dict[str, list[float]]:
+    def values_of(metric: str, part: str = "") -> dict[str, list[float]]:
         return {
             policy: [
-                measured.replicates(Key(workload, policy, metric, "")).get(seed, math.nan)
+                measured.replicates(Key(workload, policy, metric, part)).get(seed, math.nan)
                 for workload, seed in replicates
             ]
             for policy in policies
@@ -121,14 +125,19 @@ def measure(results: Results, scenario: Scenario, tails: Iterable[str] = ()) -> 
         work[policy] = {f"{name}/{seed}": done for name, seeds in workloads.items() for seed, done in seeds.items()}
         if not scenario.needs_equal_work:  # only the rules count
             work[policy] = {seed: Work(1, 1, rules=done.rules) for seed, done in work[policy].items()}
-    measurements = Measurements(values_of(scenario.metric), work)
+    bounds = _bounds(grid, scenario.bound()) if with_bound else []
+    measurements = Measurements(values_of(objective.name, scenario.part), work, nominal=bounds)
     if grid.continuous:
         means = {key.policy: mean for key, mean in measured.means().items()}
         return replace(measurements, whole=dict.fromkeys(policies, math.nan) | means)
-    if not tail_metrics:
-        return measurements
     by_tail = {tail.name: Measurements(values_of(tail.name), work) for tail in tail_metrics}
-    return replace(measurements, tails=by_tail, nominal=values_of(nominal_jct.name)[policies[0]])
+    return replace(measurements, tails=by_tail)
+
+
+def _bounds(grid: Grid, bound: Metric) -> list[float]:
+    """Compute a bound for each replay. It depends only on the workload, so one policy's tables suffice."""
+    groups = (group for workload in grid.workloads for group in grid.replays(workload, windows=False))
+    return [bound(RunTables(runs[DEFAULT]))[""] for group in groups for runs in group.values()]
 
 
 def pool(policy: str, scenarios: Iterable[tuple[Measurements, str]]) -> Measurements:

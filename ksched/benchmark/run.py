@@ -8,18 +8,19 @@ from typing import Any
 
 from ksched.benchmark.measurements import CANDIDATE, Measurements, measure
 from ksched.benchmark.scorecard import Scorecard
-from ksched.benchmark.suite import DEFAULT_SUITE, MAIN, Suite, load_suite
+from ksched.benchmark.suite import DEFAULT_SUITE, JOB_SUITE, MAIN, PLACEMENT_SUITE, Suite, load_suite
 from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
 from ksched.evaluation.run import label_of
 from ksched.experiments.expand import merge
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.rivals import orders_jobs
 from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import default_output, run_plans
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
-from ksched.traces.sources import load_workload
+from ksched.traces.sources import load_workload, provide_trace
 
 
 def run_benchmark(
@@ -40,12 +41,13 @@ def run_benchmark(
     Args:
         policy: A plugin (name, class or instance), a list of plugins, or a policy's short form.
         name: The policy's name in the scorecard.
-        suite: The version of the suite. 3 scores on real traces, which it downloads; 1 and 2 work offline.
+        suite: The version of the suite. 3 scores job policies and 4 placement, on real traces that they download.
+            1 and 2 work offline.
         stage: "main"; from suite 2 on also "quick", which is smaller, or "held-out", with other draws and periods.
         scenarios: The scenarios to run (default: all; in suites 1 and 2, those whose data is present).
         time_limit: The wall-clock time after which a run fails, such as "30s".
         output: The folder for each scenario's result directory (default: ``results/benchmark/<name>``, followed by
-            ``-suite-3`` and any stage but the main one).
+            ``-suite-3`` or ``-suite-4`` and any stage but the main one).
         data: The folder of public traces (default: $KSCHED_DATA).
         jobs: The number of worker processes (default: one per CPU).
         progress: Whether to show progress and warnings.
@@ -102,7 +104,7 @@ def run_scenarios(
     cache = cache_directory() / "runs"
     sweeps = run_plans(plans, jobs=jobs, progress=progress, cache=cache, time_limit_s=time_limit_s)
     return {
-        name: measure(sweep.results, suite.scenarios[name], suite.tails)
+        name: measure(sweep.results, suite.scenarios[name], suite.tails, with_bound=suite.has_bounds)
         for name, sweep in zip(policies, sweeps, strict=True)
     }
 
@@ -112,10 +114,13 @@ def plan_scenario(
 ) -> Plan:
     """Plan the runs of labelled policies on one scenario."""
     scenario = suite.scenarios[name]
+    fragments = {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}
+    if suite.version == PLACEMENT_SUITE:
+        fragments = {label: _under_queue_policy(one, scenario.queue_policy) for label, one in fragments.items()}
     keys: dict[str, Any] = {
         "name": f"benchmark-{name}",
         "question": f"{scenario.description} ({suite.title}).",
-        "axes": {"policy": {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}},
+        "axes": {"policy": fragments},
         "primary": [scenario.metric],
         "studies": ["quotas"],  # no scenario has any, and those of a candidate must not bind its rivals
     }
@@ -126,9 +131,30 @@ def plan_scenario(
         common = keys.pop("trace")
         periods = {one.name: common | inputs.trace(load_workload(one, data)) for one in scenario.periods.workloads()}
         keys["axes"] |= {"trace": periods, "seed": [1]}
+    if scenario.workloads:
+        common = keys.pop("trace")
+        names = [provide_trace(workload, data) for workload in scenario.workloads]
+        keys["axes"]["trace"] = {name.rpartition(":")[2]: common | {"name": name} for name in names}
     if (module := scenario.objective().function.__module__) == type(suite).__module__:
         keys["metrics"] = [f"{module}:{scenario.metric}"]
     return make_plan(inputs.experiment(keys, f"benchmark scenario {name}"), data=data)
+
+
+def fitting_suite(fragment: Mapping[str, Any]) -> int:
+    """Return the suite that measures what a policy decides: the order of jobs, or only their nodes."""
+    plugins = [name for key in ("plugins", "filter", "score") for name in fragment.get(key, ())]
+    return JOB_SUITE if any(orders_jobs(name, "the policy") for name in plugins) else PLACEMENT_SUITE
+
+
+def _under_queue_policy(fragment: dict[str, Any], queue_policy: Mapping[str, Any]) -> dict[str, Any]:
+    if fitting_suite(fragment) != PLACEMENT_SUITE:
+        raise InputError(
+            f"suite {PLACEMENT_SUITE} scores placement under its own queue policy, but this policy orders jobs",
+            hint=f"give only its filters and scores, or use suite {JOB_SUITE}",
+        )
+    # The scenario's arguments come last, so that a policy cannot change them.
+    plugins = [*fragment.get("plugins", ()), *queue_policy.get("plugins", ())]
+    return fragment | {"plugins": plugins, "args": fragment.get("args", {}) | queue_policy.get("args", {})}
 
 
 def _with_gpu_devices(fragment: dict[str, Any]) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from statistics import geometric_mean
+from statistics import fmean, geometric_mean
 from typing import Any
 
 import pandas as pd
@@ -22,16 +22,21 @@ from ksched.benchmark.measurements import (
     overall_score,
     pool,
 )
-from ksched.benchmark.suite import DEFAULT, Suite, load_suite
+from ksched.benchmark.suite import DEFAULT, JOB_SUITE, PLACEMENT_SUITE, Suite, load_suite
 from ksched.common.encoding import printable
+from ksched.report.page.numbers import shared_scale
 
 _LEGEND = """Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).
 Intervals are over workload draws or windows, Bonferroni-corrected per scenario.
 n.s.: not significant. no CI: the windows of the replay are not independent.
-This score says little about real traces; suite 3 scores on those (--suite 3)."""
+This score says little about real traces; suites 3 and 4 score on those."""
 _LEGEND_WITH_TAILS = """Speed-up: baseline / policy, so above 1 is better. Ceiling: if no job waited.
 Intervals are over periods or draws, Bonferroni-corrected per scenario.
 n.s.: not significant."""
+_LEGEND_OF_PLACEMENT = """Values: idle GPUs on openb, otherwise mean JCT. Ratio: baseline / policy,
+so above 1 is better. Bound: perfectly packed devices, or no waiting.
+Intervals are over workloads or draws, Bonferroni-corrected per scenario.
+n.s.: not significant. no CI: one replay, whose report tests its periods."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -70,7 +75,7 @@ class Scorecard:
 
         The score is the geometric mean speed-up on the scored scenarios that ran, or on all if none of them did. It
         is 0, with an ``error``, if the policy completed less work in any scenario. Suite 3 adds each scenario's
-        ``ceiling``, ``job_completion_p99_speedup`` and ``job_wait_max_speedup``.
+        ``ceiling``, ``job_completion_p99_speedup`` and ``job_wait_max_speedup``, and suite 4 its ``ceiling``.
         """
         speedups = {name: one.speedup(self.policy) for name, one in self.measurements.items()}
         scored = [speedups[name] for name in self.suite.scored if name in speedups] or list(speedups.values())
@@ -123,15 +128,18 @@ class Scorecard:
             }
 
     def _tails(self, measured: Measurements, baseline: str) -> dict[str, float]:
-        if not measured.tails:
+        if not measured.nominal:
             return {}
         speedups = {f"{name}_speedup": tail.speedup(self.policy, baseline) for name, tail in measured.tails.items()}
         return speedups | {"ceiling": measured.ceiling(baseline)}
 
     def __repr__(self) -> str:
-        table = self._table_with_tails() if self.suite.tails else self._table()
-        legend = _LEGEND_WITH_TAILS if self.suite.tails else _LEGEND
-        lines = [f"{self.name} on {self.suite.title}", "", *_aligned(list(table)), "", *self._findings(), "", legend]
+        layouts = {
+            JOB_SUITE: (self._table_with_tails, _LEGEND_WITH_TAILS),
+            PLACEMENT_SUITE: (self._table_with_bounds, _LEGEND_OF_PLACEMENT),
+        }
+        table, legend = layouts.get(self.suite.version, (self._table, _LEGEND))
+        lines = [f"{self.name} on {self.suite.title}", "", *_aligned(list(table())), "", *self._findings(), "", legend]
         if self.missing:
             lines.append(f"Skipped without their data (see --data): {', '.join(self.missing)}.")
         return printable("\n".join(lines))
@@ -151,6 +159,16 @@ class Scorecard:
             baseline = f"{row['scenario']}: {DEFAULT}" if row["baseline"] == DEFAULT else f"  {row['baseline']}"
             speedup = _ratio_text(row["speedup"], row["low"], row["high"])
             yield baseline, speedup, row["verdict"], *(_ratio_text(row[column]) for column in columns)
+
+    def _table_with_bounds(self) -> Iterator[Sequence[str]]:
+        yield "scenario", "policy", "value", "ratio [95% CI]", "verdict"
+        for name, measured in self.measurements.items():
+            shown = shared_scale(self.suite.scenarios[name].objective().unit, map(measured.mean, measured.values))
+            yield name, "(bound)", shown.value(fmean(measured.nominal)), "", ""
+            yield "", self.name, shown.value(measured.mean(self.policy)), "", ""
+            for row in self._rows(name, measured):
+                ratio = _ratio_text(row["speedup"], row["low"], row["high"])
+                yield "", row["baseline"], shown.value(row["baseline_value"]), ratio, row["verdict"]
 
     def _findings(self) -> Iterator[str]:
         frame = self.frame
@@ -175,6 +193,7 @@ class Scorecard:
         scale = f"default 1.00; best shipped: {leader} {self.suite.scores()[leader]['score']:.2f}"
         if self.suite.tails:
             yield from self._against_the_strongest()
+        if self.suite.has_bounds:
             scale += f"; ceiling {geometric_mean(one.ceiling() for one in self.measurements.values()):.2f}"
         yield f"Score: {self.score:.2f} ({scale})"
 

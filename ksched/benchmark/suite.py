@@ -14,9 +14,11 @@ from typing import Any
 import numpy as np
 from pydantic import Field
 
+from ksched.benchmark.bounds import least_idle_gpu, nominal_jct
 from ksched.common.options import Options
 from ksched.documents import read_document, validated
 from ksched.errors import InputError
+from ksched.report.analysis.primary import IDLE
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, metric
 from ksched.traces.formats import trace_format
@@ -25,7 +27,9 @@ from ksched.traces.sources import DATA_VARIABLE, data_folder
 
 DEFAULT = "default"
 FOLDER = Path(__file__).parent
-FILES = {1: "suite.yaml", 2: "suite.yaml", 3: "suite-3.yaml"}
+FILES = {1: "suite.yaml", 2: "suite.yaml", 3: "suite-3.yaml", 4: "suite-4.yaml"}
+JOB_SUITE = 3
+PLACEMENT_SUITE = 4
 DEFAULT_SUITE = 2
 """Programs that name no suite rely on its scenarios, and on its working offline."""
 MAIN = "main"
@@ -55,12 +59,6 @@ def weighted_jct(run: RunTables) -> float:
     return float(np.average(times, weights=weights)) if len(times) else math.nan
 
 
-@metric("nominal_jct", title="JCT without waiting", unit="s", better="lower")
-def nominal_jct(run: RunTables) -> float:
-    """Mean job completion time if no job ever waited, which no policy can undercut."""
-    return float(run.jobs["nominal_s"].mean())
-
-
 class Periods(Options):
     """Disjoint periods of a public trace. Each is the named workload ``like`` with ``changes`` and its own fields."""
 
@@ -77,13 +75,16 @@ class Periods(Options):
 class Scenario(Options):
     """An experiment without policies, and the metric (lower is better) that ranks them.
 
-    Its replicates are ``periods`` of a public trace, or else those of the experiment's trace. If that is public, the
-    scenario is optional and has no stored scores, so it names its ``baselines``.
+    Its replicates are ``periods`` of a public trace, ``workloads`` that ksched can download, or else those of the
+    experiment's trace. If that is public, the scenario is optional and has no stored scores, so it names its
+    ``baselines``. ``queue_policy`` is a fragment that is added to every policy.
     """
 
     description: str
     experiment: dict[str, Any] = Field(default_factory=dict)
     periods: Periods | None = None
+    workloads: tuple[str, ...] = ()
+    queue_policy: dict[str, Any] = Field(default_factory=dict)
     metric: str = "job_completion_mean"
     baselines: tuple[str, ...] = ()
 
@@ -96,11 +97,20 @@ class Scenario(Options):
     @property
     def needs_equal_work(self) -> bool:
         """Whether the metric leaves out unserved jobs, so that refusing work would improve it."""
-        return self.metric not in (service_demand_ratio.name, replica_wait.name)
+        return self.objective().name not in (service_demand_ratio.name, replica_wait.name, IDLE)
 
     def objective(self) -> Metric:
         """Return the metric."""
-        return all_metrics([service_demand_ratio, replica_wait, weighted_jct])[self.metric]
+        return all_metrics([service_demand_ratio, replica_wait, weighted_jct])[self.metric.partition(".")[0]]
+
+    @property
+    def part(self) -> str:
+        """The part of the metric, such as "gpu"; empty if it has none."""
+        return self.metric.partition(".")[2]
+
+    def bound(self) -> Metric:
+        """Return the lower bound of the metric, which is mean JCT or idle GPU capacity."""
+        return least_idle_gpu if self.objective().name == IDLE else nominal_jct
 
     def is_available(self, data: Path | None) -> bool:
         """Return whether the scenario is required, or its files are in ``data`` or $KSCHED_DATA."""
@@ -122,6 +132,7 @@ class Stage(Options):
         draws: How many it has.
         public: Whether it has the optional scenarios.
         leader_only: Whether only the best shipped policy has stored scores.
+        workloads: By scenario, the workloads that replace its own. A scenario without any is left out.
     """
 
     common: dict[str, Any] = Field(default_factory=dict)
@@ -130,10 +141,11 @@ class Stage(Options):
     draws: int = 6
     public: bool = True
     leader_only: bool = False
+    workloads: dict[str, tuple[str, ...]] = Field(default_factory=dict)
 
     def applied(self, scenario: Scenario) -> Scenario:
         """Return a scenario with this stage's size and replicates."""
-        if scenario.public_trace is not None:
+        if scenario.public_trace is not None or scenario.workloads:
             return scenario
         last = self.first_draw + self.draws - 1
         if scenario.periods is not None:
@@ -150,7 +162,7 @@ class Stage(Options):
 class Suite(Options):
     """The content of a suite's file, for one ``stage`` of one ``version``.
 
-    ``tails`` has the metrics that are shown beside the mean, with their headings. Such a suite also has ceilings.
+    ``tails`` has the metrics that are shown beside the mean, with their headings.
     """
 
     version: int = DEFAULT_SUITE
@@ -165,6 +177,11 @@ class Suite(Options):
     def title(self) -> str:
         """Its name in scorecards and reports."""
         return f"benchmark suite {self.version}" + ("" if self.stage == MAIN else f", {self.stage} stage")
+
+    @property
+    def has_bounds(self) -> bool:
+        """Whether each scenario's metric is shown with its lower bound."""
+        return self.version >= JOB_SUITE
 
     @property
     def first_stage(self) -> Suite:
@@ -225,5 +242,9 @@ def load_suite(version: int = DEFAULT_SUITE, stage: str = MAIN) -> Suite:
     scenarios = {
         name: changes.applied(one) for name, one in written.scenarios.items() if changes.public or not one.public_trace
     }
+    for name, workloads in changes.workloads.items():
+        scenarios[name] = scenarios[name].model_copy(update={"workloads": workloads})
+        if not workloads:
+            del scenarios[name]
     common = written.common | changes.common
     return written.model_copy(update={"version": version, "stage": stage, "common": common, "scenarios": scenarios})

@@ -23,7 +23,13 @@ def benchmark(
     scenario: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="Run only this scenario; repeatable.")
     ] = None,
-    suite: Annotated[int, typer.Option(help="3 scores on real traces, which it downloads; 1 and 2 work offline.")] = 2,
+    suite: Annotated[
+        int | None,
+        typer.Option(
+            help="3 scores job policies and 4 placement, on real traces that they download; 1 and 2 work offline.",
+            show_default="2",
+        ),
+    ] = None,
     stage: Annotated[str, typer.Option(help="quick (smaller), main, or held-out (other draws and periods).")] = "main",
     time_limit: Annotated[
         str | None, typer.Option(metavar="DURATION", help="Fail if a run takes longer than this, such as 30s.")
@@ -39,6 +45,8 @@ def benchmark(
 ) -> None:
     """Score a policy against the strongest shipped policies on a fixed suite of contended scenarios."""
     from ksched.benchmark import run_benchmark
+    from ksched.benchmark.run import fitting_suite
+    from ksched.benchmark.suite import DEFAULT_SUITE
     from ksched.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
     from ksched.experiments.policy_names import plugins_of
@@ -51,6 +59,10 @@ def benchmark(
         policy = Inputs().policy(plugins if len(plugins) > 1 else plugins[0])
         own = policy.get("args", {})
         policy["args"] = own | {name: own.get(name, {}) | values for name, values in arguments.items()}
+        if suite is None:
+            suite = DEFAULT_SUITE
+            advice = f"Running the small offline suite {suite}; --suite {fitting_suite(policy)} fits this policy."
+            console.print(advice, highlight=False, soft_wrap=True)
         for reference in plugins:
             if ".py:" in reference and time_limit is None:  # these checks have no time limit
                 with own_copy():
