@@ -17,7 +17,7 @@ from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import Extenders
 from ksched.framework.jobs.node_limits import NodeLimits
 from ksched.framework.mistakes import wrong_answer
-from ksched.framework.protocols import Handle
+from ksched.framework.protocols import Handle, is_shipped
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo, PodView, SpecInfo
 
@@ -40,6 +40,8 @@ class BindingCycle:
         """Plugins by extension point."""
         self.permits, self.post_binds = bool(self._at["permit"]), bool(self._at["postBind"])
         """Whether the profile has plugins at these points; most have none."""
+        self.shipped = frozenset(name for name, plugin in self.plugins.items() if is_shipped(plugin))
+        """The names of the plugins that ksched ships."""
         self.planned: Mapping[str, NodeLimits] = {}
         """By uid, where a job policy's plan wants a pod."""
         self._reserving: PluginsBySpec = Memo()
@@ -51,6 +53,10 @@ class BindingCycle:
         """Return the plugins of a point that do not skip pods of this spec."""
         return tuple(plugin for plugin in self._at[point] if not always_skips(plugin, point, pod))
 
+    def assumed(self, plugin: str, pod: PodView, node_name: str) -> PodView:
+        """Return a pod as a plugin sees it from Reserve on. Shipped plugins read only the argument ``node_name``."""
+        return pod if plugin in self.shipped else pod.on_node(node_name)
+
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Reserve. On failure, unreserve all plugins as upstream does and return the status."""
         plugins = self._reserving.get(pod.info)
@@ -58,7 +64,7 @@ class BindingCycle:
             plugins = self._reserving[pod.info] = self.plugins_for("reserve", pod)
         for plugin in plugins:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "reserve", cycle, pod, node_name)
+            result = call_plugin(plugin, "reserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             if result is not None and (status := failure(plugin, "reserve", result)) is not None:
                 self.unreserve(cycle, pod, node_name)
                 return status
@@ -71,7 +77,7 @@ class BindingCycle:
         for plugin in reversed(self._at["reserve"]):
             if hasattr(plugin, "unreserve"):
                 cycle.plugin = plugin.name
-                call_plugin(plugin, "unreserve", cycle, pod, node_name)
+                call_plugin(plugin, "unreserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Permit. Return None to proceed, or WAIT with the shortest timeout (at most upstream's 15 minutes).
@@ -81,7 +87,7 @@ class BindingCycle:
         waiting: Status | None = None
         for plugin in self._at["permit"]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "permit", cycle, pod, node_name)
+            result = call_plugin(plugin, "permit", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             status = None if result is None else failure(plugin, "permit", result)
             if status is None:
                 continue
@@ -102,7 +108,7 @@ class BindingCycle:
             plugins = self._pre_binding[pod.info] = self.plugins_for("preBind", pod)
         for plugin in plugins[cycle.pre_bound :]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "pre_bind", cycle, pod, node_name)
+            result = call_plugin(plugin, "pre_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             if result is not None and (status := failure(plugin, "pre_bind", result)) is not None:
                 return status
             cycle.pre_bound += 1
@@ -120,7 +126,7 @@ class BindingCycle:
             return None
         for plugin in self._at["bind"]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "bind", cycle, pod, node_name, handle)
+            result = call_plugin(plugin, "bind", cycle, self.assumed(plugin.name, pod, node_name), node_name, handle)
             status = None if result is None else failure(plugin, "bind", result)
             if status is None or status.code is not Code.SKIP:
                 return status
@@ -130,7 +136,7 @@ class BindingCycle:
         """Run PostBind."""
         for plugin in self._at["postBind"]:
             cycle.plugin = plugin.name
-            call_plugin(plugin, "post_bind", cycle, pod, node_name)
+            call_plugin(plugin, "post_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
 
 
 def failure(plugin: Any, method: str, status: Any) -> Status | None:

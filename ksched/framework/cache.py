@@ -83,7 +83,7 @@ class SchedulerCache:
         self.table.add_pod(PodView(pod), pod.spec.node_name or "", placed.devices or None)
 
     def renew_pod(self, pod: Pod) -> None:
-        """Apply a change that only preemption reads (start time, disruption)."""
+        """Apply a change that no column shows, such as one of status or annotations."""
         self.table.renew_pod(_uid(pod), pod)
 
     def remove_pod(self, uid: str) -> None:

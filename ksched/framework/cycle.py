@@ -13,7 +13,7 @@ from ksched.errors import PluginError
 from ksched.framework.listers import Listers
 from ksched.framework.plugin_values import Scalar
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
-from ksched.objects import KubeObject
+from ksched.objects import KubeObject, PodSpec
 from ksched.tables import NodeTable, NodeView, PodView, unknown_names
 from ksched.tables.unknown_names import note_optional, note_present
 from ksched.units import SECOND
@@ -411,6 +411,11 @@ class NodeLocalPod(PodView):
     def plain_labels(self) -> Mapping[str, str]:
         """:attr:`labels` for optional keys."""
         return self._labels
+
+    @property
+    def spec(self) -> PodSpec:
+        """The spec that the pods of its signature share."""
+        return self.info.spec
 
     def _texts(self) -> Mapping[str, str]:
         return self._origins

@@ -126,7 +126,7 @@ class RunningPods(PodColumns):
         started: Callable[[str], int],
         head_start_s: Callable[[PodView], float] = lambda pod: 0.0,
     ) -> None:
-        placed = [(table.index[name], found.pod) for name, found in table.pods()]
+        placed = [(table.index[name], found.pod.on_node(name)) for name, found in table.pods()]
         super().__init__([pod for _, pod in placed])
         self._now = now
         self._started = started

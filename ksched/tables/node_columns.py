@@ -179,7 +179,7 @@ def domains_of(column: LabelColumn, n: int) -> Domains:
 
 
 class TaintColumn(InternedColumn[tuple[tuple[str | None, ...], ...]]):
-    """Each node's taints by key, value and effect; scheduling ignores timeAdded. ``lists`` has their objects by id."""
+    """Each node's taints by their fields. ``lists`` has their objects by id."""
 
     def __init__(self, capacity: int) -> None:
         super().__init__(capacity, ())
@@ -187,7 +187,9 @@ class TaintColumn(InternedColumn[tuple[tuple[str | None, ...], ...]]):
 
     def set_row(self, row: int, taints: Sequence[Taint]) -> None:
         """Replace the taints of one row."""
-        self.ids[row] = self.values.id(tuple((taint.key, taint.value, taint.effect) for taint in taints))
+        self.ids[row] = self.values.id(
+            tuple((taint.key, taint.value, taint.effect, taint.time_added) for taint in taints)
+        )
         if len(self.values) > len(self.lists):
             self.lists.append(tuple(taints))
 

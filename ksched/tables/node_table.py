@@ -154,7 +154,7 @@ class NodeTable:
         self.logs: dict[int, ChangeLog] = {group: ChangeLog() for group in GROUPS}
         self._usage = self.logs[USAGE]
         self.renewed = ChangeLog()
-        """Rows where only a pod's status changed (:meth:`renew_pod`): preemption reads it, no column does."""
+        """Rows where only a pod's status changed (:meth:`renew_pod`): plugins may read it, no column does."""
         self.priorities: defaultdict[int, int] = defaultdict(int)
         """Number of pods on nodes of the table by priority; may have entries of 0."""
         self.index: dict[str, int] = {}

@@ -131,13 +131,13 @@ class NodeView:
         return any(count and held < priority for held, count in self._table.priorities.items())
 
     def pods(self, where: BoolArray | None = None) -> Iterator[PodView]:
-        """Return the pods on the nodes, optionally filtered by ``where``, for use in messages.
+        """Return the pods on the nodes, optionally filtered by ``where``, with those that are being bound.
 
-        Columns are faster for decisions.
+        Columns such as :meth:`pods_matching` are faster.
         """
         self.reads |= ELSEWHERE
         for name in (self.names if where is None else self.names[where]).tolist():
-            yield from (placed.pod for placed in self._table.pods_on(name))
+            yield from (placed.pod.on_node(name) for placed in self._table.pods_on(name))
 
     # -- labels and taints ----------------------------------------------------------------------------------
 

@@ -265,7 +265,7 @@ class PodView:
 
     @property
     def node_name(self) -> str:
-        """The node that the pod is bound to; "" if it has none yet."""
+        """The node that the pod is placed on, even if it is not bound yet; "" if it has none."""
         return self.pod.spec.node_name or ""
 
     @property
@@ -287,7 +287,24 @@ class PodView:
     @property
     def spec(self) -> PodSpec:
         """The pod's spec; immutable and shared with other pods."""
-        return self.info.spec
+        return self.pod.spec
+
+    def showing(self, pod: Pod) -> PodView:
+        """Return a view of another version of this pod, whose requests and constraints are the same; internal."""
+        view = PodView(self.pod)
+        view.pod = pod
+        view.info = self.info
+        return view
+
+    def on_node(self, node_name: str) -> PodView:
+        """Return the pod as it is on a node that it may not be bound to yet (upstream: the assumed pod); internal."""
+        if self.node_name == node_name:
+            return self
+        pod = self.pod
+        view = _assumed.get(pod)
+        if view is None or view.node_name != node_name:
+            view = _assumed.put(pod, self.showing(pod.replaced(spec=pod.spec.replaced(node_name=node_name))))
+        return view
 
     @property
     def priority(self) -> int:
@@ -379,6 +396,7 @@ class PodView:
 
 _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
 _limits: IdentityCache[PodSpec, dict[str, int]] = IdentityCache(_SPEC_CACHE_SIZE)
+_assumed: IdentityCache[Pod, PodView] = IdentityCache()
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""
 _after_spec = attrgetter(*[field.name for field in fields(SpecInfo)[1:]])

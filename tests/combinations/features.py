@@ -14,6 +14,7 @@ from random import Random
 
 from ksched.traces.jobs.placement import required_affinity
 
+from .observer import HOOKS, plugin_source
 from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario, merged
 
 RACK = "ksched.dev/rack"
@@ -1006,12 +1007,37 @@ def window_of_replay(s, rng):
         s.replicates = {"windows": 1}
 
 
+@feature(0.1, group="rival")
+def period_of_replay(s, rng):
+    is_spread = len({job.submit for job in s.jobs}) > 1 and "horizon" not in s.replay
+    if s.replay.get("mode", "timestamp") == "timestamp" and is_spread:
+        s.replicates = {"periods": 1}
+
+
 @feature(0.1, group="rival", needs="direct")
 def draw_of_trace(s, rng):
     linked = {name for job in s.jobs if job.after for name in (job.name, *job.after)}
     arrivals = {job.submit for job in s.jobs if not job.is_service and job.name not in linked}
     if s.replay.get("mode", "timestamp") == "timestamp" and len(arrivals) >= 4:  # fewer cannot be resampled
         s.replicates = {"draws": 1}
+
+
+@feature(0.05, group="placement")
+def expected_waste(s, rng):
+    s.policy["score"] = {"ExpectedWaste": 1}
+    s.enable("ExpectedWaste", prior=rng.random() < 0.5)
+
+
+@feature(0.1)
+def observer(s, rng):
+    """Add a plugin that compares what it is shown with the cluster. Its hooks decide which shortcuts remain."""
+    hooks = [hook for hook in HOOKS if rng.random() < 0.5] or ["filter"]
+    if any(FEATURES[name].group in ("queue_order", "fairness", "job_policy") for name in s.features):
+        hooks.append("plan_jobs")
+    s.files["observing.py"] = plugin_source(hooks)
+    s.enable("observing.py:Observer")
+    if "score" in hooks and "score" in s.policy:
+        s.policy["score"]["observing.py:Observer"] = 1
 
 
 @feature(0.3)

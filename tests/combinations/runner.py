@@ -18,6 +18,7 @@ from ksched.sim.kernel import SECOND, Kernel
 
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
 from .invariants import COMPARISON_INVARIANTS, RUN_INVARIANTS
+from .observer import false_views
 from .paths import compare_paths
 from .reference import Observed
 from .scenario import Scenario
@@ -77,6 +78,9 @@ def shrink(scenario: Scenario, invariant: str) -> Scenario:
 
 def _check(scenario: Scenario, folder: Path) -> Outcome:
     experiment, output = scenario.write(folder), folder / "results"
+    is_observed = scenario.has("observer") and not refused_pair(scenario.features)
+    if is_observed and (difference := next(false_views(experiment), None)):
+        return Outcome({"views": difference})
     if scenario.has("direct"):
         return _check_paths(experiment)
     try:

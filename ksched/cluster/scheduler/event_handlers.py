@@ -12,9 +12,11 @@ from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.events import (
     ASSIGNED_POD_ADD,
     ASSIGNED_POD_DELETE,
+    ASSIGNED_POD_OTHER_UPDATE,
     ASSIGNED_POD_UPDATE,
     NODE,
     NODE_ADD,
+    NODE_OTHER_UPDATE,
     TARGET_POD,
     UNSCHEDULED_POD_ADD,
     UNSCHEDULED_POD_DELETE,
@@ -22,7 +24,7 @@ from ksched.framework.events import (
 from ksched.framework.framework import Framework
 from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
-from ksched.framework.protocols import has_method, serves_only_gangs
+from ksched.framework.protocols import has_method, is_shipped, serves_only_gangs
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
@@ -62,12 +64,6 @@ def pod_change(old: Pod, new: Pod) -> Action:
         if any(after.get(resource, 0) < amount for resource, amount in before.items()):
             action |= Action.UPDATE_POD_SCALE_DOWN
     return action or Action.UPDATE_OTHER
-
-
-def affects_eviction_order(old: Pod, new: Pod) -> bool:
-    """Return whether a bound pod's start time or DisruptionTarget changed: the order of eviction depends on both."""
-    before, after = old.status, new.status
-    return before.start_time != after.start_time or before.disruption != after.disruption
 
 
 def affects_table(old: Pod, new: Pod) -> bool:
@@ -157,6 +153,7 @@ class EventHandlers:
         plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
         self._accounting = [plugin for plugin in plugins if has_method(plugin, "pod_gone")]
         self._accounting_alone = [plugin for plugin in self._accounting if not serves_only_gangs(plugin)]
+        self._has_user_plugins = not all(map(is_shipped, plugins))
         self._instances = scheduler.config.instances
         self._instance = instance
         self._gangs = GangMembers(scheduler)
@@ -180,6 +177,8 @@ class EventHandlers:
             self._capacity_changed()
             event = _NODE_UPDATES.setdefault(action, ClusterEvent(NODE, action, "NodeUpdate"))
             self.moved(event, old, new, check=self._fits_on)
+        elif old.metadata.annotations != new.metadata.annotations:
+            self._other_update(NODE_OTHER_UPDATE, old, new)
 
     def _fits_on(self, pod: PodView, node: Node) -> bool:
         """Return whether a waiting pod could be helped by this node (upstream: preCheckForNode)."""
@@ -223,8 +222,14 @@ class EventHandlers:
             self._cache.update_pod(new)
             self._capacity_changed()
             self.moved(ASSIGNED_POD_UPDATE, old, new, check=self._has_affinity_to)
-        elif affects_eviction_order(old, new):
+        else:
             self._cache.renew_pod(new)
+            self._other_update(ASSIGNED_POD_OTHER_UPDATE, old, new)
+
+    def _other_update(self, event: ClusterEvent, old: object, new: object) -> None:
+        """Retry the pods that a user's plugin has rejected. Without hints they wait for the periodic retry."""
+        if self._has_hints and self._has_user_plugins:
+            self.moved(event, old, new)
 
     def _has_affinity_to(self, pod: PodView, other: Pod) -> bool:
         """Return whether a pending pod's required affinity matches ``other`` (upstream:
@@ -322,9 +327,8 @@ class EventHandlers:
         if self._jobs is not None:
             self._jobs.remove(pods, succeeded=succeeded)
         for plugin in self._accounting if is_gang else self._accounting_alone:
-            # Other plugins may read the node from the spec, which a view keeps as it was when the pod was placed.
-            for view in [PodView(pods[0].pod)] if plugin in self._accounting_alone else pods:
-                call_plugin(plugin, "pod_gone", view, self._kernel.now)
+            for pod in pods:
+                call_plugin(plugin, "pod_gone", pod, self._kernel.now)
         self._cache.table.remove_pods(pods)
         if self._queue.has_pods():
             old = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None

@@ -144,8 +144,8 @@ class Evictions:
             message=f"{preemptor.scheduler_name}: preempting to accommodate a higher priority pod",
         )
 
-        if self._recorders and not victim.pod.spec.node_name:  # the watch has yet to confirm its binding
-            victim = PodView(victim.pod.replaced(spec=victim.spec.replaced(node_name=self._node_of(victim.uid))))
+        if self._recorders and not victim.node_name:  # the watch has yet to confirm its binding
+            victim = victim.on_node(self._node_of(victim.uid) or "")
 
         def finish(deleted: bool, error: Exception | None) -> None:
             if deleted:

@@ -134,9 +134,10 @@ class OtherPods:
 
     def waiting(self, plugin: str) -> list[WaitingPod]:
         """Return the pods held by Permit, oldest first."""
+        frameworks = self._scheduler.frameworks
         return [
             WaitingPod(
-                pod,
+                frameworks[pod.info.scheduler_name].assumed(plugin, pod, node_name),
                 node_name,
                 partial(self._scheduler.allow_waiting, pod.uid, plugin),
                 partial(self._reject, pod.uid, plugin),

@@ -73,8 +73,10 @@ class JobEvents:
             if old.spec is not new.spec and old.spec != new.spec:
                 self.touch(job)
             return uid not in job.queued
-        elif not old.spec.node_name:
-            self.bound([PodView(new)])
+        else:
+            view = job.pods[uid] = job.pods[uid].showing(new)
+            if not old.spec.node_name:
+                self.bound([view])
         return False
 
     def bound(self, pods: Sequence[PodView]) -> None:

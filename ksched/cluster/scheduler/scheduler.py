@@ -165,6 +165,7 @@ class Scheduler:
                 errors_keep_backoff=features.errors_keep_backoff,
             ),
             order_changes=first.order_changes,
+            shipped=[name for framework in self.frameworks.values() for name in framework.shipped],
         )
         pods.queue, pods.started = self.queue, (clock or Clock(kernel)).parse
         self.on_decision: list[Callable[[Decision], object]] = []

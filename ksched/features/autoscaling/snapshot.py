@@ -387,7 +387,9 @@ class ClusterSnapshot(Trials):
         labels = dict(self._required_labels(pod.uid))
         if labels.items() <= pod.spec.node_selector.items():
             return pod
-        return PodView(pod.pod.replaced(spec=pod.spec.replaced(node_selector={**pod.spec.node_selector, **labels})))
+        return PodView(
+            pod.pod.replaced(spec=pod.info.spec.replaced(node_selector={**pod.spec.node_selector, **labels}))
+        )
 
     def _counts_differently(self, pod: Pod) -> bool:
         """Test whether a pod's labels changed or its deletion began."""

@@ -154,7 +154,7 @@ class Capacity:
             self.shares_gpus |= pod.gpu.milli < WHOLE
             if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                 requests[CLAIMED_GPUS] = pod.gpu.total_milli
-        spec = pod.spec
+        spec = pod.info.spec
         selection = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
         key = (*requests.items(), selection, labels, is_apart)
         return self._number(key, requests, (selection, labels), pod)
@@ -264,7 +264,7 @@ class Capacity:
         rows = range(table.n) if touched is None else touched
         _, labels = key
         for row in rows:
-            mask[row] = self._exclusion(table.nodes[row], self.examples[shape].spec, labels) is None
+            mask[row] = self._exclusion(table.nodes[row], self.examples[shape].info.spec, labels) is None
         self._eligible[key] = (table.structure, log.position, mask)
         return mask
 
@@ -285,7 +285,7 @@ class Capacity:
     def exclusions(self, shape: int, labels: Labels = ()) -> str:
         """Explain which nodes a shape may not use if it also needs ``labels``; "" if it may use all."""
         table = self.table
-        spec = self.examples[shape].spec
+        spec = self.examples[shape].info.spec
         selection, own_labels = self._constraints[shape]
         labels = labels or own_labels
         key = (selection, labels)

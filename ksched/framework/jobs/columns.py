@@ -69,7 +69,7 @@ class Row:
 
     @property
     def preempts(self) -> bool:
-        return self._template.spec.preemption_policy != "Never"
+        return self._template.info.spec.preemption_policy != "Never"
 
     @property
     def expected_s(self) -> float:

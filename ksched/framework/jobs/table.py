@@ -175,11 +175,16 @@ class JobTable:
 
     def pod(self, row: int) -> PodView:
         """Return a job's first pod, for its labels and spec."""
-        return self.record(row).template
+        job = self.record(row)
+        return self._as_placed(job.pods.get(job.template.uid, job.template))
 
     def members(self, row: int) -> list[PodView]:
         """Return a job's pods, except those that are being deleted."""
-        return list(self.record(row).pods.values())
+        return list(map(self._as_placed, self.record(row).pods.values()))
+
+    def _as_placed(self, pod: PodView) -> PodView:
+        node = self._store.capacity.table.node_of(pod.uid)
+        return pod if node is None else pod.on_node(node)
 
     def nodes(self, row: int) -> IntArray:
         """Return the node row of each of a job's placed pods."""

@@ -184,7 +184,9 @@ class DryRuns:
 
     def pods_on(self, row: int) -> Iterable[PlacedPod]:
         """Return a node's pods in arrival order."""
-        return self._table.pods_on(self.name(row))
+        name = self.name(row)
+        pods = self._table.pods_on(name)
+        return [placed if placed.pod.node_name else placed._replace(pod=placed.pod.on_node(name)) for placed in pods]
 
     def lower_priority_anywhere(self, priority: int) -> bool:
         """Return whether any pod on any node has a lower priority; known without looking at nodes."""

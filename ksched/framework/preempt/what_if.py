@@ -155,7 +155,7 @@ class NodeTrial:
         for _, plugin in self._what_if.filters:
             if _has_pre_filter_extensions(plugin):
                 self._cycle.plugin = plugin.name
-                call_plugin(plugin, method, self._cycle, self._what_if.pod, other, self._name)
+                call_plugin(plugin, method, self._cycle, self._what_if.pod, other.on_node(self._name), self._name)
 
     def _verdict_id(self) -> int:
         for order, plugin in self._what_if.filters:

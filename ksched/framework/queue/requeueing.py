@@ -12,6 +12,7 @@ import numpy as np
 
 from ksched.framework.events import (
     NODE,
+    OTHER_UPDATES,
     POD,
     Action,
     ClusterEvent,
@@ -123,15 +124,22 @@ class Interest:
 
 
 class Interests(dict[ClusterEvent, Interest]):
-    """The interest in each event, computed on first use. ``hints``: whether queueing hints are enabled."""
+    """The interest in each event, computed on first use. ``hints``: whether queueing hints are enabled.
 
-    def __init__(self, events: Mapping[str, Iterable[EventToRegister]], *, hints: bool) -> None:
+    The ``shipped`` plugins have none in OTHER_UPDATES, whatever they register.
+    """
+
+    def __init__(
+        self, events: Mapping[str, Iterable[EventToRegister]], *, hints: bool, shipped: Iterable[str] = ()
+    ) -> None:
+        self._uninterested = dict.fromkeys(shipped, ())
         complete = tuple if hints else _with_taint_updates
         self._registered = {plugin: complete(registrations) for plugin, registrations in events.items()}
         self._hints = hints
 
     def __missing__(self, event: ClusterEvent) -> Interest:
-        interest = self[event] = Interest(event, self._registered, self._hints)
+        registered = self._registered | self._uninterested if event in OTHER_UPDATES else self._registered
+        interest = self[event] = Interest(event, registered, self._hints)
         return interest
 
 
@@ -202,7 +210,7 @@ def admits(table: NodeTable, row: int, pod: PodView) -> bool:
     v1.30). The rules are those of NodeResourcesFit, NodeAffinity, NodeName, NodePorts and of NoSchedule taints, also
     where the profile disables them.
     """
-    node, spec = table.nodes[row], pod.spec
+    node, spec = table.nodes[row], pod.info.spec
     if (spec.node_name and spec.node_name != node.metadata.name) or not spec.selects(node):
         return False
     # Upstream checks only NoSchedule here, unlike the TaintToleration plugin.

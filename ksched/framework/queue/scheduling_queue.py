@@ -38,7 +38,7 @@ class SchedulingQueue:
 
     ``sort_key(pod, queued_at)`` orders the active queue, ``pre_enqueue(pod)`` keeps gated pods out of it, and
     ``events`` maps plugin name -> the events that may help a pod it rejected. With ``order_changes`` keys may change
-    while pods wait: all are recomputed before each pop.
+    while pods wait: all are recomputed before each pop. ``shipped`` names the plugins that ksched ships.
     """
 
     def __init__(
@@ -49,13 +49,14 @@ class SchedulingQueue:
         events: Mapping[str, Iterable[EventToRegister]] | None = None,
         options: QueueOptions | None = None,
         order_changes: bool = False,
+        shipped: Iterable[str] = (),
     ) -> None:
         self._sort_key = sort_key
         self._order_changes = order_changes
         self._pre_enqueue = pre_enqueue
         self._options = options or QueueOptions()
         self._failures_for_longest_backoff = self._options.failures_for_longest_backoff()
-        self._interests = Interests(events or {}, hints=self._options.queueing_hints)
+        self._interests = Interests(events or {}, hints=self._options.queueing_hints, shipped=shipped)
         self.members = Members()
         self._pods: dict[str, QueuedPod] = {}
         """Every pod that waits or is in flight, by uid."""

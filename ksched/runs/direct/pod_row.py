@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from sys import intern
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ksched.objects import Pod
+from ksched.objects import Pod, PodSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
 from ksched.tables import PodView, SpecInfo, unknown_names
 from ksched.tables.unknown_names import watched
@@ -152,6 +152,11 @@ class PodRow(PodView):
         """The pod's annotations."""
         annotations: Mapping[str, str] = self.plain_annotations
         return watched("pod annotation", annotations) if unknown_names.watches_pods else annotations
+
+    @property
+    def spec(self) -> PodSpec:
+        """The pod's spec. That of a pending pod needs no object."""
+        return self.pod.spec if self.node_name else self.info.spec
 
     @property
     def pod(self) -> Pod:

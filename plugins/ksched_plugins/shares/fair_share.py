@@ -87,7 +87,7 @@ class FairShare:
         """Start jobs by pod priority, then by Slurm's priority, then by age."""
         for row in jobs.changed.tolist():
             for pod in jobs.members(row):
-                if pod.spec.node_name:  # bound before this scheduler started
+                if pod.info.spec.node_name:  # bound before this scheduler started
                     self._change(self._holdings.take(pod), pod, round(plan.now_s * SECOND), 1)
         if not plan.waiting.any():
             return

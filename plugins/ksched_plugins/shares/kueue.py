@@ -231,7 +231,7 @@ class Kueue:
         charged: dict[KueueJob, None] = {}
         for row in rows:
             for pod in jobs.members(row) if jobs.running[row] else ():
-                if not pod.spec.node_name or pod.uid in self._job_of or WORKLOAD_ANNOTATION in pod.annotations:
+                if not pod.info.spec.node_name or pod.uid in self._job_of or WORKLOAD_ANNOTATION in pod.annotations:
                     continue
                 if self._awaits_owner(jobs, row, pod):
                     self._undecided.add(jobs.id.item(row))
@@ -250,11 +250,16 @@ class Kueue:
         stays = has_quorum or jobs.running[row] or jobs.stalled[row] or self._awaits_replacements(pods)
         for pod in pods:
             job = self._job_of.get(pod.uid)
-            if job is not None and job.owner is not None and job.workload.evicted and pod.spec.node_name:
+            if job is not None and job.owner is not None and job.workload.evicted and pod.info.spec.node_name:
                 continue  # it holds its quota until it is gone
             if job is not None and (job.workload.evicted or not stays):
                 self._leave(job, pod.uid)
-            if not has_quorum or pod.uid in self._job_of or pod.spec.node_name or self._awaits_owner(jobs, row, pod):
+            if (
+                not has_quorum
+                or pod.uid in self._job_of
+                or pod.info.spec.node_name
+                or self._awaits_owner(jobs, row, pod)
+            ):
                 continue
             submission = self._submissions.of(pod)
             if submission is not None and submission.problem is None:
@@ -427,7 +432,7 @@ class Kueue:
             pod_set = pod_set_of(job.queue, dict(chain.from_iterable(pod_set.requests)), None)
         if nodes is None or not self._has_node_labels:
             return pod_set
-        name = pod.spec.node_name or (nodes.node_of(pod.uid) if job.owner is None else None)
+        name = pod.info.spec.node_name or (nodes.node_of(pod.uid) if job.owner is None else None)
         row = nodes.index.get(name or "")
         return pod_set if row is None else on_node(pod_set, nodes.nodes[row].metadata.labels)
 
