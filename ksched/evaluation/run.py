@@ -16,6 +16,7 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.inline import Inputs, scratch_folder
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.reuse import is_outdated
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
@@ -120,13 +121,23 @@ def _run(plan: Plan, output: Path | str | None, jobs: int | None, executor: str,
     cache = None
     if output is None:  # a directory for each call, so that earlier results stay valid
         cache = scratch_folder() / "runs"
-        output = scratch_folder() / sha256(plan.experiment.document.text + canonical_json(plan.to_json()))[:ID_LENGTH]
+        output = _scratch_directory(plan)
     if jobs is None and executor == PROCESSES and _is_small(plan):
         jobs = 1
     resimulates = cache is None and is_isolating()
     return run_plan(
         plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache, find_divergences=resimulates
     )
+
+
+def _scratch_directory(plan: Plan) -> Path:
+    """Choose a directory in which the plan replaces no run that an earlier result reads."""
+    name = plan.experiment.document.text + canonical_json(plan.to_json())
+    while True:
+        name = sha256(name)[:ID_LENGTH]
+        store = ResultStore(scratch_folder() / name)
+        if not any(is_outdated(spec, store.facts(spec.run_id)) for spec in plan.selected):
+            return store.root
 
 
 def why_no_verdict(plan: Plan) -> str:

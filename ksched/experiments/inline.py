@@ -11,7 +11,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -29,7 +29,8 @@ from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.policy_names import fragment_of_names, is_profile_file, split_names
 from ksched.experiments.store import writing
 from ksched.framework.configure import registry
-from ksched.framework.configure.private_copy import is_isolating
+from ksched.framework.configure.plugin_sources import imported_files
+from ksched.framework.configure.private_copy import is_isolating, originals, own_copy
 from ksched.traces import Trace
 from ksched.traces.known_files import dump_paths
 
@@ -91,6 +92,7 @@ class Inputs:
         for fragment, submitted in zip(fragments, self.as_submitted(fragments, self.plain_policy), strict=True):
             fragment.update(submitted)
 
+    @originals()
     def as_submitted(self, given: Any, convert: Callable[[Any], Any]) -> Any:
         """Convert a policy with snapshots of the plugins that it names in modules which are imported."""
         classes = {}
@@ -102,6 +104,7 @@ class Inputs:
                 plugin = registry.find(reference)
                 if module != "__main__":
                     plugin.source_hash()  # refuses a module whose file was edited after its import
+                    imported_files([module])  # and one whose helper was
                 classes[reference] = plugin.cls
         if classes:
             self._has_named_modules = True
@@ -124,10 +127,10 @@ class Inputs:
         if isinstance(given, str | os.PathLike) and is_profile_file(Path(given)):
             return {"profile": os.fspath(given)}
         if isinstance(given, str):
-            return fragment_of_names(split_names(given))
+            return _fragment_of(split_names(given))
         plugins = given if isinstance(given, list | tuple) else [given]
         with self._together(plugins):
-            return fragment_of_names([self._reference(plugin) for plugin in plugins])
+            return _fragment_of([self._reference(plugin) for plugin in plugins])
 
     def plain_policy(self, given: Any) -> Any:
         """Convert a policy like :meth:`plain`, so that its plugins keep the variables that they share."""
@@ -242,6 +245,13 @@ class Inputs:
 
     def _path(self, name: str) -> Path:
         return (self._folder or scratch_folder() / "inputs").absolute() / name
+
+
+def _fragment_of(names: Sequence[str]) -> dict[str, Any]:
+    """Look up plugins without entering the modules of their files among the caller's."""
+    has_files = any(".py" in name for name in names)
+    with own_copy(is_one_policy=False) if has_files else nullcontext():
+        return fragment_of_names(names)
 
 
 def _policy_layers(keys: Mapping[str, Any]) -> list[list[Any]]:

@@ -30,6 +30,7 @@ from ksched.experiments.policy import (
 )
 from ksched.experiments.policy_names import DECIDING_WEIGHT, tie_breaker_of
 from ksched.experiments.recorded_queues import under_recorded_queues
+from ksched.experiments.reuse import apart_from_copies
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration
@@ -112,7 +113,7 @@ class Plan:
         }
 
 
-@own_copy()
+@own_copy(is_one_policy=False)
 def make_plan(
     experiment: Experiment,
     *,
@@ -142,7 +143,7 @@ def make_plan(
     unresolved = 0
     for cell in expand(experiment):
         try:
-            spec = resolver.resolve(cell)
+            spec = apart_from_copies(resolver.resolve(cell), specs)
         except InputError:
             if wanted(cell.axes):
                 raise

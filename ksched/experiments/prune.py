@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import time
 from collections.abc import Iterable
 from contextlib import nullcontext, suppress
@@ -11,7 +10,7 @@ from pathlib import Path
 from typing import Literal
 
 from ksched.errors import InputError
-from ksched.experiments.store import Claimed, ResultStore, update_dataset, writing
+from ksched.experiments.store import Claimed, ResultStore, update_dataset
 
 Kind = Literal["stale", "failed", "partial"]
 KINDS: tuple[Kind, ...] = ("stale", "failed", "partial")
@@ -69,23 +68,12 @@ def prune(store: ResultStore, found: list[Prunable]) -> list[Prunable]:
     removed = []
     for item in found:
         with suppress(Claimed), store.claim(item.run_id) if item.run_id else nullcontext():
-            _remove(store, item.path)
+            store.remove(item.path)
             if item.kind == "stale":
-                _remove(store, store.timing_file(item.run_id))
+                store.remove(store.timing_file(item.run_id))
             removed.append(item)
     update_dataset(store)
     return removed
-
-
-def _remove(store: ResultStore, path: Path) -> None:
-    with writing(store.root):
-        if path.is_dir():
-            # Rename first, so that an interruption leaves no partial run under its name.
-            doomed = store.partial_path(path.name)
-            path.rename(doomed)
-            shutil.rmtree(doomed)
-        else:
-            path.unlink(missing_ok=True)
 
 
 def _prunable(kind: Kind, path: Path, run_id: str) -> Prunable:

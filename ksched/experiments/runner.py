@@ -5,11 +5,12 @@ from __future__ import annotations
 import time
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 
 from ksched.experiments.executors import Executor
-from ksched.experiments.store import ResultStore
+from ksched.experiments.reuse import current_state
+from ksched.experiments.store import Claimed, ResultStore
 from ksched.experiments.worker import Task, kept_outcome, record_failure
 from ksched.runs.run_spec import RunOutcome, RunSpec, Simulate
 
@@ -87,10 +88,11 @@ def _outcomes(
     running: dict[str, RunSpec] = {}
     elsewhere: deque[RunSpec] = deque()
     for spec in specs:
-        if store.state(spec.run_id) == "done":
+        if current_state(spec, store) == "done":
             store.relabel(spec.run_id, spec.axes)
             yield kept_outcome(spec, store)
         else:
+            _discard_outdated(spec, store)
             waiting.add(spec)
     while waiting or running or elsewhere:
         if not waiting and not running:
@@ -118,6 +120,14 @@ def _outcomes(
                 record_failure(spec, store, message, message + "\n")
                 yield RunOutcome(spec.run_id, "failed", message)
         watcher.tick()
+
+
+def _discard_outdated(spec: RunSpec, store: ResultStore) -> None:
+    """Remove an outdated run before any run starts, so that an interrupted sweep does not mix old and new results."""
+    if store.run_folder(spec.run_id).is_dir():
+        with suppress(Claimed), store.claim(spec.run_id):
+            if current_state(spec, store) != "done":
+                store.discard(spec.run_id)
 
 
 class WaitingRuns:

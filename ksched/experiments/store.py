@@ -20,8 +20,9 @@ import pyarrow as pa
 
 from ksched.common.files import file_sha256, replacing
 from ksched.errors import InputError
+from ksched.experiments.reuse import USED
 from ksched.result_directory.axes import axis_columns, result_columns
-from ksched.result_directory.layout import SCHEMA_VERSION, TABLES, ResultDirectory, read_json
+from ksched.result_directory.layout import POLICIES_FILE, SCHEMA_VERSION, TABLES, ResultDirectory, read_json
 from ksched.runs.recording.columns import TableFile, write_table
 
 try:
@@ -34,6 +35,7 @@ INPUTS = "inputs"
 ORIGIN = "origin.json"
 """Records the experiment's folder, to which the paths of its policies and traces are relative."""
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
+_DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
 
 
@@ -131,6 +133,25 @@ class ResultStore(ResultDirectory):
             (folder / "traceback.txt").write_text(traceback, encoding="utf-8")
             self._publish(folder, self.failed_folder(run_id))
 
+    def discard(self, run_id: str) -> None:
+        """Remove a claimed run if it exists, with what was derived from it and is known only by its ID."""
+        if not self.run_folder(run_id).is_dir():
+            return
+        for path in (*self.tables.glob(f"*/{RUN}={_name(run_id)}"), *(self.root / name for name in _DERIVED)):
+            self.remove(path)
+        self.remove(self.run_folder(run_id))
+
+    def remove(self, path: Path) -> None:
+        """Remove a file or folder of this directory."""
+        with writing(self.root):
+            if path.is_dir():
+                # Rename first, so that an interruption leaves no partial run under its name.
+                doomed = self.partial_path(path.name)
+                path.rename(doomed)
+                shutil.rmtree(doomed)
+            else:
+                path.unlink(missing_ok=True)
+
     def relabel(self, run_id: str, axes: Mapping[str, str]) -> None:
         """Update a finished run's axis values, which the experiment file may have renamed."""
         path = self.run_folder(run_id) / "run.json"
@@ -198,6 +219,15 @@ def link_run(source: Path, target: Path) -> None:
                 staging.rename(target)
                 return
             shutil.rmtree(staging, ignore_errors=True)
+
+
+def cache_run(source: Path, target: Path) -> None:
+    """Copy a run to a cache like :func:`link_run`. It replaces a run of the same ID that used other files."""
+    facts = read_json(source / "run.json")
+    if facts and target.is_dir() and facts.get(USED) != read_json(target / "run.json").get(USED):
+        with suppress(OSError):
+            shutil.rmtree(target.rename(target.with_name(f".{target.name}.{os.getpid()}.outdated")))
+    link_run(source, target)
 
 
 def _remove(path: Path) -> None:

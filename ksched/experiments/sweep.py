@@ -19,7 +19,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, describe_run, make_plan
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
-from ksched.experiments.store import ResultStore, link_run, update_dataset
+from ksched.experiments.store import ResultStore, cache_run, link_run, update_dataset
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.framework.configure.private_copy import PRIVATE_CHANGE
 from ksched.runs.simulation import simulate
@@ -230,7 +230,7 @@ def _opened_store(plan: Plan, root: Path, cache: Path | None) -> Iterator[Result
     finally:
         update_dataset(store)
         for own, shared in cached.items():
-            link_run(own, shared)
+            cache_run(own, shared)
 
 
 def _watcher(total: int, progress: bool, with_warnings: bool = True) -> AbstractContextManager[Watcher]:

@@ -13,8 +13,11 @@ from typing import Any
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.errors import InputError, KschedError
 from ksched.experiments.identity import installed_ksched
+from ksched.experiments.reuse import current_state, outdated_file_warnings, used_facts
 from ksched.experiments.store import Claimed, ResultStore, pretty_json
 from ksched.experiments.worker_process import release_memory
+from ksched.framework.configure.import_state import interpreter_lock
+from ksched.framework.configure.used_files import UsedFiles
 from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.run_spec import Progress, RunOutcome, RunOutput, RunSpec, Simulate
 
@@ -44,8 +47,9 @@ class Task:
         spec, store = self.spec, self.store
         try:
             with store.claim(spec.run_id):
-                if store.state(spec.run_id) == "done":
+                if current_state(spec, store) == "done":
                     return kept_outcome(spec, store)
+                store.discard(spec.run_id)
                 return _run(spec, store, self.simulate, partial(on_progress, spec.run_id))
         except Claimed:
             return RunOutcome(spec.run_id, "busy")
@@ -74,19 +78,36 @@ def at_most_every(seconds: float, on_progress: OnProgress) -> OnProgress:
 def _run(spec: RunSpec, store: ResultStore, simulate: Simulate, progress: Progress) -> RunOutcome:
     wall, cpu = time.perf_counter(), time.process_time()
     spec = replace(spec, folder=store.new_folder(spec.run_id))
+    used = UsedFiles()
     try:
         _check_same_ksched(spec)
-        output = (simulate if spec.external is None else _simulate_external)(spec, progress)
+        if spec.external is None:
+            with interpreter_lock(), used:
+                output = simulate(spec, progress)
+        else:
+            output = _simulate_external(spec, progress)
     except (Exception, SystemExit) as error:
-        message = describe(error)
+        message = describe(error) + _pickle_hint(error)
         record_failure(spec, store, message, "".join(traceback.format_exception(error)))
         return RunOutcome(spec.run_id, "failed", message, time.perf_counter() - wall)
     wall, cpu = time.perf_counter() - wall, time.process_time() - cpu
     release_memory()  # before Parquet is written, which takes memory too
-    store.commit(spec.run_id, _finished_facts(spec, output), output.tables)
+    output = replace(output, warnings=(*output.warnings, *outdated_file_warnings(used)))
+    store.commit(spec.run_id, _finished_facts(spec, output) | used_facts(spec, used), output.tables)
     store.write(store.timing_file(spec.run_id), pretty_json(_timing(output, wall, cpu)))
     release_memory()
     return RunOutcome(spec.run_id, "done", seconds=wall, warnings=output.warnings)
+
+
+def _pickle_hint(error: BaseException) -> str:
+    """Explain why a worker lacks a class of the caller's script."""
+    cause = error.__cause__ or error
+    if not isinstance(cause, AttributeError) or "module '__main__'" not in str(cause):
+        return ""
+    return (
+        "\n  a worker has only those classes of a script that the policy refers to: "
+        "use the class in the policy, or move it to a module and write its pickles again"
+    )
 
 
 def _simulate_external(spec: RunSpec, progress: Progress) -> RunOutput:

@@ -11,6 +11,7 @@ from typing import Any
 
 from ksched.errors import InputError
 from ksched.framework import JobTable
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
 from ksched.framework.protocols import job_stage
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
@@ -150,6 +151,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         return [] if run is None or run.mask is None else [run.jobs.pod(row).job for row in run.choice.rows]
 
 
+@own_copy()
 def _check_run(run: RunSpec) -> None:
     assert run.scheduler is not None
     if run.trace["mode"] != "timestamp":

@@ -20,6 +20,7 @@ from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.framework import default_configuration
 from ksched.framework.configure.about import about
+from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.registry import find
 from ksched.inspection.reopen import cells_of
 from ksched.result_directory.layout import POLICIES_FILE, ResultDirectory, kubernetes_of, read_json
@@ -53,6 +54,7 @@ def write_policy_ideas(results: Path | ResultDirectory, specs: Iterable[RunSpec]
     store.write(directory.root / POLICIES_FILE, pretty_json({"version": VERSION, "key": key, "ideas": ideas}))
 
 
+@own_copy(is_one_policy=False)
 def _classes(specs: Iterable[RunSpec]) -> dict[str, type]:
     """Map plugin names to classes for all schedulers of these runs."""
     sources = {canonical_json(spec.scheduler.data): spec.scheduler for spec in specs if spec.scheduler is not None}

@@ -133,12 +133,12 @@ def test_a_dropped_copy_is_freed_and_finalizes_only_what_it_created(folder, caps
     del module.log
 
 
-def test_a_late_import_finds_the_runs_variables_and_is_warned_of_if_it_changes_them(folder, capsys):
-    module = module_of(PLUGIN.format("log = []", "from . import late; return late.log is log"), folder)
+def test_a_late_import_changes_the_runs_variables(folder):
+    module = module_of(PLUGIN.format("log = []", "from . import late; return late.log is log == [1]"), folder)
     (folder / module.__package__ / "late.py").write_text("from .policy import log\nlog.append(1)")
     importlib.invalidate_caches()
     assert answers_of_copy(stored(f"{module.__name__}:Mine", folder)) == ["True"] * 2
-    assert f"changed {module.__name__}.log" in capsys.readouterr().err
+    assert module.log == []
 
 
 def test_a_shared_queue_is_warned_of(folder):

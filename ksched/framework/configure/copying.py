@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import io
 import pickle
 import sys
@@ -13,10 +14,11 @@ from typing import Any
 
 import numpy as np
 
-from ksched.framework.configure.models import loaded_models
-from ksched.framework.configure.pickling import NOWHERE, CodePickler, UserCode, own_variables, quiet_pickling, unpickle
+from ksched.framework.configure.models import shared_parts
+from ksched.framework.configure.pickling import NOWHERE, CodePickler, own_variables, quiet_pickling, unpickle
 from ksched.framework.configure.private_copy import PrivateCopy, note_user_code
 from ksched.framework.configure.structure import SCALARS, last
+from ksched.framework.configure.user_code import UserCode
 
 
 class _Kept:
@@ -53,7 +55,7 @@ class _LocalPickler(CodePickler):
 
     def __init__(self, file: Any, user_code: UserCode, kept: dict[int, object]) -> None:
         self.kept = kept
-        self._models = loaded_models()
+        self._models = shared_parts()
         super().__init__(file, user_code, whole_modules=True)
 
     def persistent_id(self, obj: Any) -> int | None:
@@ -95,19 +97,25 @@ class Copier(_LocalPickler):
         self._replaced: list[object] = []
         """Holds the originals that ``kept`` replaces, so that their IDs are not reused."""
 
-    def copy(self, module: ModuleType) -> ModuleType:
+    def copy_module(self, module: ModuleType) -> ModuleType:
         """Copy a module, and the user's modules that it refers to."""
         self.user_code.packages.add(module.__name__.partition(".")[0])
-        for name, earlier in self._destination.modules.items():
+        copied: ModuleType = self.copy(module)
+        return copied
+
+    def copy(self, obj: object) -> Any:
+        """Copy an object. Where it refers to a module that the run has, the copy refers to the run's."""
+        modules = self._destination.modules
+        for name, earlier in (modules.partial | modules.whole).items():
             if name not in self._known_modules and name in sys.modules:
                 self._reuse(sys.modules[name], earlier)
-        self.dump(module)
+        self.dump(obj)
         note_user_code(self._stream.tell())
         self._stream.seek(0)
-        copied: ModuleType = unpickle(self._unpickler, self._destination)
+        copied = unpickle(self._unpickler, modules)
         self._stream.seek(0)
         self._stream.truncate()
-        self._known_modules.update(self._destination.modules)
+        self._known_modules.update(modules.whole)
         return copied
 
     def _reuse(self, original: ModuleType, copied: ModuleType) -> None:
@@ -117,9 +125,14 @@ class Copier(_LocalPickler):
                 self._replaced.append(value)
                 self.kept.setdefault(id(value), vars(copied)[name])
 
+    def is_whole(self, variables: dict[str, Any]) -> bool:
+        return super().is_whole(variables) and variables["__name__"] not in self._destination.modules.partial
+
     def namespace(self, variables: dict[str, Any]) -> object:
         namespace = super().namespace(variables)
-        earlier = self._destination.modules.get(variables["__name__"]) if self.is_whole(variables) else None
+        modules = self._destination.modules
+        copies = modules.whole if self.is_whole(variables) else modules.partial
+        earlier = copies.get(variables.get("__name__", ""))
         return namespace if earlier is None else _Kept(earlier)
 
     def share(self, obj: object) -> Any:
@@ -166,18 +179,41 @@ def instance_factory(instance: object, others: list[object], user_code: UserCode
     return copy_instance
 
 
+def copy_model(model: object, replacements: list[tuple[Any, Any]]) -> object:
+    """Copy a model, except for its shared parts. Each pair is a class or function, and what the copy has instead."""
+    kept = {}
+    for old, new in replacements:
+        kept[id(old)] = new
+        if isinstance(old, enum.EnumType):
+            members: Mapping[str, object] = old.__members__
+            kept |= {id(member): new.__members__.get(name, member) for name, member in members.items()}
+    stream = io.BytesIO()
+    _ModelPickler(stream, UserCode(old.__module__.partition(".")[0] for old, _ in replacements), kept).dump(model)
+    stream.seek(0)
+    with quiet_pickling():
+        return _Unpickler(stream, kept).load()
+
+
+class _ModelPickler(_InstancePickler):
+    def is_constant(self, obj: object) -> bool:
+        return (isinstance(obj, FunctionType) and "<" in obj.__qualname__) or super().is_constant(obj)
+
+
 class _Checksum(pickle.Pickler):
     """Sums up the data that a value holds, without its code."""
 
-    def __init__(self) -> None:
+    def __init__(self, models: set[int]) -> None:
         self.value = 0
+        self._models = models
         super().__init__(self, protocol=5)
 
     def write(self, data: Any) -> None:
         self.value = zlib.crc32(data.raw() if isinstance(data, pickle.PickleBuffer) else data, self.value)
 
     def persistent_id(self, obj: Any) -> int | None:
-        is_fixed = isinstance(obj, type | FunctionType | ModuleType) or id(obj) in loaded_models()
+        if type(obj) in (str, tuple):  # a model that is loaded later may have the same constants
+            return None
+        is_fixed = isinstance(obj, type | FunctionType | ModuleType) or id(obj) in self._models
         return 0 if is_fixed else None
 
     def reducer_override(self, obj: Any) -> Any:
@@ -197,10 +233,11 @@ def checksums(modules: Mapping[str, ModuleType]) -> dict[str, int]:
             if isinstance(value, type) and value.__module__ == module_name:
                 values |= {f"{module_name}.{name}.{key}": member for key, member in vars(value).items()}
     sums = {}
+    models = shared_parts()
     with quiet_pickling():
         for name, value in values.items():
             if not name.endswith("__") and not isinstance(value, type | FunctionType | ModuleType):
-                checksum = _Checksum()
+                checksum = _Checksum(models)
                 with suppress(Exception):
                     checksum.dump(value)
                 sums[name] = checksum.value

@@ -8,6 +8,7 @@ import pickle
 import sys
 from collections.abc import Container
 from contextlib import suppress
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec, resolve_name
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
@@ -15,8 +16,9 @@ from typing import Any
 
 from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.models import Loader, loaded_models
-from ksched.framework.configure.pickling import LIBRARY_FOLDERS, CodePickler, used_globals
+from ksched.framework.configure.pickling import CodePickler, used_globals
 from ksched.framework.configure.structure import LAZY_ANNOTATIONS
+from ksched.framework.configure.user_code import LIBRARY_FOLDERS
 
 _DERIVED = ("__pydantic", "_abc_", "__signature__", "__slotnames__", "__firstlineno__", "__dict__", "__weakref__")
 """Prefixes of class attributes that are computed from the others, or that hold addresses and line numbers."""
@@ -28,11 +30,20 @@ def editable_file(module: str) -> Path | None:
     if top in sys.stdlib_module_names or top in ("ksched", "__main__"):
         return None
     with suppress(ImportError, ValueError):
-        file = Path(getattr(find_spec(module), "origin", None) or "")
+        file = Path(getattr(_spec_of(module), "origin", None) or "")
         installed = LIBRARY_FOLDERS.intersection(file.parts)
         if file.suffix == ".py" and (top == "ksched_plugins" or not installed):
             return file
     return None
+
+
+def _spec_of(module: str) -> ModuleSpec | None:
+    """Find a module without importing its packages, which might change the caller's variables."""
+    package, _, name = module.rpartition(".")
+    if not package or module in sys.modules:
+        return find_spec(module)
+    folders = getattr(_spec_of(package), "submodule_search_locations", None)
+    return PathFinder.find_spec(name, list(folders)) if folders else None
 
 
 class Fingerprint:
@@ -64,7 +75,7 @@ class Fingerprint:
 
     def _parts(self, value: Any) -> list[Any]:
         if loaded := loaded_models().get(id(value)):
-            return list(loaded[1:])
+            return [loaded.loader, loaded.args, loaded.kwargs, loaded.keys, loaded.files, loaded.contents.definitions]
         if isinstance(value, Loader):
             return [value.function]
         if id(value) in self._shared:

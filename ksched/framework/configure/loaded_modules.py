@@ -18,6 +18,8 @@ from types import CodeType, ModuleType
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.framework.configure.import_state import SourceLoader
+from ksched.framework.configure.used_files import IN_MEMORY, file_digest
 
 _verified: dict[str, tuple[object, bytes]] = {}
 """By module name, its spec and the source that it agreed with. Reloading gives a module a new spec."""
@@ -34,6 +36,33 @@ def changed_variables(root: Path, sources: Mapping[str, bytes]) -> bytes:
         InputError: The code of one of these modules was edited after it was imported.
     """
     loaded = [(module, source) for path, source in sorted(sources.items()) if (module := _imported(root, path))]
+    return _changed_variables(loaded)
+
+
+def loaded_digest(module: ModuleType) -> str:
+    """Hash the source of a module as it was imported; IN_MEMORY if one of its constants was set since.
+
+    Raises:
+        InputError: Its code was edited after it was imported.
+    """
+    file = Path(str(module.__file__))
+    loader = vars(module).get("__loader__")
+    if isinstance(loader, SourceLoader):
+        return loader.digest
+    if type(loader) is SourceFileLoader and file.is_file() and _changed_variables([(module, file.read_bytes())]):
+        return IN_MEMORY
+    return file_digest(str(file))
+
+
+def is_as_written(module: ModuleType) -> bool:
+    """Return whether the code and constants of an imported module are those in its file."""
+    try:
+        return loaded_digest(module) == file_digest(str(module.__file__))
+    except InputError:
+        return False
+
+
+def _changed_variables(loaded: list[tuple[ModuleType, bytes]]) -> bytes:
     changed = []
     for module, source in loaded:
         _check_code(module, source)
@@ -48,10 +77,11 @@ def changed_variables(root: Path, sources: Mapping[str, bytes]) -> bytes:
 
 
 def _imported(root: Path, path: str) -> ModuleType | None:
-    """Find the module of a file. Those of other loaders are left out: they reload or rewrite the code."""
+    """Find the module of a file. Those of other loaders are left out: they may rewrite the code."""
     module = sys.modules.get(path.removesuffix(".py").removesuffix("/__init__").replace("/", "."))
     loader = getattr(module, "__loader__", None)
-    return module if type(loader) is SourceFileLoader and Path(loader.path) == root / path else None
+    is_plain = type(loader) in (SourceFileLoader, SourceLoader)
+    return module if is_plain and Path(vars(loader)["path"]) == root / path else None
 
 
 def _check_code(module: ModuleType, source: bytes) -> None:

@@ -3,17 +3,34 @@
 from __future__ import annotations
 
 import functools
+import importlib
+import inspect
+import operator
 import os
 import threading
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from types import FunctionType, ModuleType
 from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 import numpy as np
 
 from ksched.framework.configure.global_generators import kept_generators
+from ksched.framework.configure.import_state import SourceLoader
+from ksched.framework.configure.model_contents import Contents, contents_of, name_of
+from ksched.framework.configure.private_copy import executing_copy
 from ksched.framework.configure.structure import SCALARS
+from ksched.framework.configure.used_files import (
+    FileState,
+    UsedFiles,
+    current_recorder,
+    file_digest,
+    file_state,
+    files_in,
+    note_used,
+    opened_files,
+)
+from ksched.framework.configure.user_code import UserCode, top_level
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -22,61 +39,105 @@ _MOST_PARTS = 1000
 
 
 class LoadedModel(NamedTuple):
-    """A loader's result, the call that gave it, and the state of the files among its arguments."""
+    """A loader's result, and the call that gave it."""
 
     model: Any
     loader: Loader[..., Any]
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
-    files: list[tuple[int, int]]
+    files: dict[str, str]
+    """The digests of the files that the call used."""
+    states: dict[str, FileState]
+    """The files whose change makes it outdated: those, and the code around the loader."""
+    contents: Contents
     keys: tuple[Any, ...] = ()
     """For an item of the result, what leads to it."""
 
 
 _by_call: dict[tuple[Any, ...], LoadedModel] = {}
 _by_id: dict[int, LoadedModel] = {}
+_recorders: dict[str, UsedFiles] = {}
+"""By a loader's definition, the recorder that saw its module being executed."""
+_outside_runs: dict[str, dict[str, str]] = {}
+"""By the source file of a loader, the files of its calls outside of runs, as at the top of a module."""
+_real_path = functools.cache(os.path.realpath)
 _lock = threading.RLock()
 
 
 class Loader(Generic[P, R]):
     """A function under :func:`load_once`. Its copies have the same ``definition``, and thus the same results."""
 
+    source = ""
+    """Its file, if ksched has executed that."""
+
     def __init__(self, function: Callable[P, R]) -> None:
         functools.update_wrapper(self, function, updated=())
         self.function = function
         self.definition = uuid.uuid4().hex
+        source = getattr(function, "__globals__", {}).get("__loader__")
+        recorder = current_recorder()
+        if isinstance(source, SourceLoader) and recorder is not None and "<" not in function.__qualname__:
+            # ksched executes a module once for each plugin file or run that imports it.
+            self.source = source.path
+            self.definition = f"{source.path} {source.digest} {function.__code__.co_firstlineno}"
+            _recorders[self.definition] = recorder
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        model: R
+        copy = executing_copy()
+        if copy is None:
+            loaded = self.loaded(args, kwargs)
+            if source := getattr(inspect.unwrap(self.function), "__globals__", {}).get("__file__"):
+                _outside_runs.setdefault(_real_path(source), {}).update(loaded.files)
+            model = with_current_classes(loaded) if self.source else loaded.model
+            return model
+        call = self.call_in_run(args, kwargs)
+        if call not in copy.models:
+            copy.models[call] = with_current_classes(self.loaded(args, kwargs))
+        model = copy.models[call]
+        return model
+
+    def call_in_run(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
+        """Return the key under which a run keeps the result of a call."""
+        states = map(file_state, _paths_among((*args, *kwargs.values())))
+        return self.definition, args, *kwargs.items(), *states
+
+    def loaded(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> LoadedModel:
+        """Load a model unless this process has it, and record its files as used."""
         # A cell that is executed again replaces its model. Lambdas and local functions have no name of their own.
         name = vars(self).get("__qualname__", "<unnamed>")
-        call = (self.__module__, self.definition if "<" in name else name, args, *kwargs.items())
-        files = [_file_state(path) for path in (*args, *kwargs.values()) if isinstance(path, str | os.PathLike)]
+        call = (self.source or self.__module__, self.definition if "<" in name else name, args, *kwargs.items())
         with _lock:
             loaded = _by_call.get(call)
-            if loaded is None or loaded.loader.definition != self.definition or loaded.files != files:
+            if loaded is None or loaded.loader.definition != self.definition or _is_outdated(loaded):
                 if loaded is not None:
                     for key in _with_parts(loaded):
                         _by_id.pop(key, None)
-                loaded = LoadedModel(self._load(*args, **kwargs), self, args, kwargs, files)
+                loaded = self._load(args, kwargs)
                 _by_call[call] = loaded
                 _by_id.update(_with_parts(loaded))
-        model: R = loaded.model
-        return model
+        note_used(loaded.files)
+        return loaded
 
-    def _load(self, *args: P.args, **kwargs: P.kwargs) -> R:
+    def _load(self, args: Any, kwargs: Any) -> LoadedModel:
         # Only the first run of a process loads, so what that draws must not shift the run's random numbers.
-        with kept_generators():
+        with kept_generators(), UsedFiles() as used, opened_files() as opened:
             model = self.function(*args, **kwargs)
         if isinstance(model, np.ndarray):
             model.flags.writeable = False
-        return model
+        named = _paths_among((*args, *kwargs.values()))
+        files = used.digests | {path: file_digest(path) for path in _input_files(named, opened)}
+        code = [path for path in _recorders.get(self.definition, used).digests if path.endswith(".py")]
+        states = {path: file_state(path) for path in (*files, *code)}
+        contents = contents_of(model, UserCode([top_level(self.__module__ or "")]))
+        return LoadedModel(model, self, args, kwargs, files, states, contents)
 
 
 def load_once(function: Callable[P, R]) -> Callable[P, R]:
     """Decorate a function that loads a large model, so that it runs once per process and all runs share its result.
 
-    It is called again for other arguments, or if a file that an argument names has changed. Nobody may change the
-    result; an array is made read-only.
+    It is called again for other arguments, or if a file that it opened or that an argument names has changed. Such a
+    change also repeats the runs that used the result. Nobody may change the result; an array is made read-only.
 
     Args:
         function: A function, not a method, whose arguments are hashable.
@@ -99,6 +160,44 @@ def loaded_models() -> dict[int, LoadedModel]:
     return _by_id
 
 
+def shared_parts() -> set[int]:
+    """Return the IDs of the models, or of their parts, that no run needs a copy of."""
+    with _lock:
+        whole = {key for key, loaded in _by_id.items() if not loaded.contents.definitions}
+        return whole.union(*(loaded.contents.shared for loaded in _by_call.values()))
+
+
+def files_loaded_by(sources: Iterable[str]) -> dict[str, str]:
+    """Return the digests of what the loaders in some source files have read outside of runs."""
+    return {path: digest for source in sources for path, digest in _outside_runs.get(source, {}).items()}
+
+
+def with_current_classes(loaded: LoadedModel, known: Iterable[Any] = ()) -> Any:
+    """Return a model with the user's classes and functions of the same names among ``known``, or else as imported."""
+    by_name = {name_of(definition): definition for definition in known}
+    replacements = []
+    for definition in loaded.contents.definitions:
+        current = by_name.get(name_of(definition))
+        if current is None:
+            current = _imported(definition)
+        if current is not definition:
+            replacements.append((definition, current))
+    if not replacements:
+        return loaded.model
+    from ksched.framework.configure.copying import copy_model
+
+    return copy_model(loaded.model, replacements)
+
+
+def _imported(definition: Any) -> Any:
+    module, name = name_of(definition)
+    try:
+        current = operator.attrgetter(name)(importlib.import_module(module))
+    except (ImportError, AttributeError):  # so the policy has no other of that name either
+        return definition
+    return current if isinstance(current, type | FunctionType) else definition
+
+
 def _with_parts(loaded: LoadedModel) -> dict[int, LoadedModel]:
     """Index a result and its items by ``id``, so that ``model, scaler = load()`` shares both."""
     model = loaded.model
@@ -111,9 +210,22 @@ def _with_parts(loaded: LoadedModel) -> dict[int, LoadedModel]:
     return parts
 
 
-def _file_state(path: str | os.PathLike[str]) -> tuple[int, int]:
-    try:
-        status = os.stat(path)
-    except (OSError, ValueError):
-        return 0, 0
-    return status.st_size, status.st_mtime_ns
+def _is_outdated(loaded: LoadedModel) -> bool:
+    return any(file_state(path) != state for path, state in loaded.states.items())
+
+
+def _paths_among(arguments: Iterable[object]) -> list[str]:
+    """List the arguments that may name a file."""
+    return [os.fspath(argument) for argument in arguments if isinstance(argument, str | os.PathLike)]
+
+
+def _input_files(named: list[str], opened: dict[str, bool]) -> Iterator[str]:
+    """Yield the files that a loader read. Compiled code opens files unseen, so its arguments count too."""
+    read = [path for path, is_only_read in opened.items() if is_only_read]
+    yield from read
+    for path in named:
+        # A missing file may be optional, but most other text is no path.
+        if path not in opened and (os.path.exists(path) or os.path.splitext(path)[1]):
+            yield path
+        if os.path.isdir(path) and not read:
+            yield from files_in(path)

@@ -14,10 +14,9 @@ import marshal
 import pickle
 import sys
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from pathlib import Path
 from types import CellType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Protocol
 
@@ -27,8 +26,8 @@ from ksched._compat.deprecation import silenced
 from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.reducers import reduce_known, reduce_type_variable, set_attributes
 from ksched.framework.configure.structure import Call, last, reduce_class, reduce_instance
+from ksched.framework.configure.user_code import UserCode
 
-LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
 NOWHERE = SimpleNamespace(write=id)
 """A file that discards what is written to it."""
 _CACHED_FUNCTION = type(functools.cache(len))
@@ -37,32 +36,6 @@ _CONTAINER_MODULES = ("builtins", "collections", "functools", "types", "ksched",
 _IMPORT_ATTRIBUTES = ("__name__", "__package__", "__file__", "__path__")
 _INTERPRETER_ATTRIBUTES = ("__builtins__", "__spec__", "__loader__", "__cached__", "__warningregistry__")
 _FUNCTION_ATTRIBUTES = ("__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__")
-
-
-class UserCode:
-    """Tells the user's modules from libraries: they are not installed, or are in one of the plugins' ``packages``."""
-
-    def __init__(self, packages: Iterable[str] = ()) -> None:
-        self.packages = set(packages)
-        self._is_installed = functools.cache(lambda place: not LIBRARY_FOLDERS.isdisjoint(Path(place).parts))
-
-    def __contains__(self, module: str) -> bool:
-        top = module.partition(".")[0]
-        if top in ("ksched", "ksched_plugins") or top in sys.stdlib_module_names:
-            return False
-        if module == "__main__" or top not in sys.modules:
-            return True
-        variables = getattr(sys.modules.get(module), "__dict__", {})
-        file = variables.get("__file__")
-        place = file or next(iter(variables.get("__path__") or ()), None)
-        if place is None or (file and not file.endswith(".py")):
-            return False
-        return top in self.packages or not self._is_installed(place)
-
-    def defines(self, cls: type) -> bool:
-        """Return whether a class is written in the user's code."""
-        is_written_in_python = isinstance(vars(cls).get("__module__"), str)
-        return is_written_in_python and cls.__module__ in self
 
 
 class _Namespace:

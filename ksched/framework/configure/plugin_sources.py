@@ -23,7 +23,9 @@ from zlib import crc32
 
 from ksched._compat import EXTENSIONS
 from ksched.common.user_cache import cached_text
-from ksched.framework.configure.loaded_modules import changed_variables
+from ksched.framework.configure.loaded_modules import changed_variables, loaded_digest
+from ksched.framework.configure.used_files import note_identified
+from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 
 _OURS = ("ksched", "ksched_plugins")
 _FOLDERS = tuple(f"{name}/" for name in _OURS)
@@ -90,9 +92,35 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
         return _folder_of_ours(name) if name in _OURS else root if top is None else None
 
     sources = imported_sources([file], root, folder_of, read, without=run_sources())
-    variables = changed_variables(root, {path: data for path, data in sources.items() if not path.startswith(_FOLDERS)})
+    users = {path: data for path, data in sources.items() if not path.startswith(_FOLDERS)}
+    note_identified(root / path for path in users)
+    # A plugin file imports its modules anew, whatever the caller has imported.
+    variables = b"" if module.startswith(FILE_MODULE) else changed_variables(root, users)
     own = sources.pop(file.relative_to(root).as_posix(), b"")
     return hashlib.sha256(own + _listing(sources) + variables).hexdigest()
+
+
+def imported_files(names: Iterable[str]) -> dict[str, str]:
+    """Hash the files of imported modules, and of the user's imported modules that their import statements lead to.
+
+    This serves modules that the caller has imported, so that ksched could not watch what they used.
+
+    Raises:
+        InputError: One of them was edited after it was imported.
+    """
+    unvisited = UserCode().imported()
+    pending = list(names)
+    digests = {}
+    while pending:
+        name = pending.pop()
+        module = unvisited.pop(name, None)
+        if module is None or (file := file_of(module)) is None:
+            continue
+        digests[file] = loaded_digest(module)
+        package = tuple(filter(None, (module.__package__ or "").split(".")))
+        pending.append(name.rpartition(".")[0])
+        pending += map(".".join, _imports(read_source(Path(file)) or b"", package).names)
+    return digests
 
 
 @cache

@@ -6,20 +6,26 @@ libraries. While a :class:`PrivateCopy` is active, looking up a plugin finds the
 
 from __future__ import annotations
 
-import builtins
 import gc
+import importlib
 import io
 import logging
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
-from importlib.util import resolve_name, spec_from_file_location
+from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from ksched.framework.configure.global_generators import States, generator_states, kept_generators, set_generator_states
+from ksched.framework.configure.import_state import interpreter_lock
+from ksched.framework.configure.plugin_files import PluginFile
+from ksched.framework.configure.plugin_sources import imported_files
+from ksched.framework.configure.run_modules import RunModules
+from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, note_used, watch_interpreter
+from ksched.framework.configure.user_code import file_of
 
 if TYPE_CHECKING:
     from ksched.framework.configure.copying import Copier
@@ -31,6 +37,10 @@ _MOST_GARBAGE = 64 * 2**20
 _LOCKS = (type(threading.Lock()), type(threading.RLock()))
 _active: ContextVar[PrivateCopy | None] = ContextVar("private copy", default=None)
 _is_isolating = ContextVar("is isolating", default=True)
+_executing: list[PrivateCopy] = []
+"""The active copies of the thread that holds the interpreter lock, the innermost last."""
+_used_by_import: dict[str, dict[str, str]] = {}
+"""By the name of a plugin's module that ksched has imported, the files that this used."""
 _garbage = 0
 _has_user_code = False
 
@@ -40,27 +50,29 @@ class PrivateCopy:
 
     Args:
         like: An earlier copy whose originals are copied again, even if their files have changed since.
+        is_one_policy: Whether its plugins share the modules that they import.
     """
 
-    def __init__(self, like: PrivateCopy | None = None) -> None:
-        self.modules: dict[str, ModuleType] = {}
-        """The modules that were copied with all their variables."""
+    def __init__(self, like: PrivateCopy | None = None, *, is_one_policy: bool = True) -> None:
+        self.modules = RunModules(self)
+        self.models: dict[object, Any] = {}
+        """What the calls of ``load_once`` functions have returned."""
         self.snapshots: dict[str, dict[str, type]] = {}
         self.shared: dict[int, object] = {}
         """What could not be copied, by its ``id``."""
         self.weakly_held: list[object] = []
         """The targets of weak references. What holds their originals may not have been copied."""
         self._originals: dict[str, ModuleType] = {} if like is None else like._originals
+        self._files: dict[Path, PluginFile] = {} if like is None else like._files
         self._printed: set[str] = set() if like is None else like._printed
-        self._loaded: dict[str, ModuleType] = {}
-        self._imports: dict[tuple[object, ...], ModuleType] = {}
-        self._builtins = vars(builtins) | {"__import__": self._import}
-        self._copier: Copier | None = None
+        self._is_repetition = like is not None
+        self._is_one_policy = is_one_policy
+        self._loaded: dict[str | Path, ModuleType] = {}
+        self._copiers: dict[PluginFile | None, Copier] = {}
+        self._used = UsedFiles()
         self._warnings: list[str] = []
         self._checksums: dict[str, int] | None = None
         self._generators: States | None = None
-        self._displaced: dict[str, ModuleType | None] | None = None
-        self._is_loading = False
 
     @property
     def is_empty(self) -> bool:
@@ -73,140 +85,126 @@ class PrivateCopy:
         if _active.get() is self:
             yield self
             return
-        with originals(), kept_generators():
+        with originals(), kept_generators(), self._used, self.modules.installed():
             token = _active.set(self)
+            _executing.append(self)
             if self._generators is not None:
                 set_generator_states(self._generators)
-            self._install()
             try:
                 yield self
             finally:
-                self._uninstall()
                 self._generators = generator_states()
+                _executing.pop()
                 _active.reset(token)
 
     def resumed(self) -> AbstractContextManager[object]:
         """Make the copy active for one more step of a paused run. Shipped plugins do not need it."""
         return nullcontext() if self.is_empty else self.active()
 
-    def _install(self) -> None:
-        """Enter the copies in ``sys.modules``, where pickle looks for classes. Other threads may have other runs."""
-        self._displaced = {}
-        if threading.current_thread() is threading.main_thread():
-            self._displaced = {name: sys.modules.get(name) for name in self.modules}
-            sys.modules.update(self.modules)
+    def module(self, name: str) -> ModuleType:
+        """Import a module, and return its copy."""
+        if name not in self._loaded:
+            with self.modules.suspended():
+                if name not in self._originals:
+                    self._originals[name] = _import_original(name)
+                original = self._originals[name]
+                if self.modules.file_of(name) != file_of(original):
+                    self.modules.discard(name)
+                self._loaded[name] = self.copy_module(original)
+                self.watch()
+        return self._loaded[name]
 
-    def _uninstall(self) -> None:
-        for name, original in (self._displaced or {}).items():
-            if original is None:
-                sys.modules.pop(name, None)
-            else:
-                sys.modules[name] = original
-        self._displaced = None
-
-    @contextmanager
-    def loading(self) -> Iterator[None]:
-        """Let imports find the original modules, which must never get to refer to a copy."""
-        was_installed = self._displaced is not None
-        was_loading = self._is_loading
-        self._uninstall()
-        self._is_loading = True
-        try:
-            yield
-        finally:
-            self._is_loading = was_loading
-            if was_installed:
-                self._install()
-
-    def module(self, key: str, load: Callable[[], ModuleType], unload: Callable[[], None] | None) -> ModuleType:
-        """Return the copy of a module; see :func:`private_module`."""
-        if key not in self._loaded:
-            with self.loading():
-                original = self._originals.get(key) or load()
-                earlier = len(self._warnings)
-                self._loaded[key] = self._copy(original)
-                is_used_up = self._loaded[key] is original or any(map(_is_iterator, self.shared.values()))
-                if unload is not None and is_used_up:
-                    unload()
-                    del self._warnings[earlier:]
+    def file(self, path: Path, load: Callable[[], PluginFile]) -> ModuleType:
+        """Return the copy of a plugin file's module. ``load`` executes the file."""
+        if path not in self._loaded:
+            with self.modules.suspended():
+                if path not in self._files:
+                    self._files[path] = load()
+                file = self._files[path]
+                note_used(file.used.digests)
+                if self._shares_helpers(file):
+                    self._loaded[path] = self._execute(file)
                 else:
-                    self._originals[key] = original
-                if unload is None:
-                    self.watch()
-        return self._loaded[key]
+                    self.modules.add_file(file, file.modules)
+                    self._loaded[path] = self.copy_module(file.module, file)
+        return self._loaded[path]
+
+    def _shares_helpers(self, file: PluginFile) -> bool:
+        """Return whether a file imports modules that the run has already, and no others of the same names."""
+        common = {name: path for name in file.helpers if (path := self.modules.file_of(name))}
+        are_same = all(path == file_of(file.helpers[name]) for name, path in common.items())
+        return self._is_one_policy and bool(common) and are_same
+
+    def _execute(self, file: PluginFile) -> ModuleType:
+        """Execute a file for this run, so that it imports the run's modules."""
+        module = file.new_module()
+        self.modules.add_file(file, file.names)
+        self.modules.adopt(module, is_whole=True)
+        with self.modules.installed():
+            file.execute(module)
+        return module
 
     def find(self, name: str) -> ModuleType | None:
         """Return the module that this run uses under a name, if it has loaded one."""
         loaded = {module.__name__: module for module in self._loaded.values()}
-        return (loaded | self.modules).get(name)
+        return (loaded | self.modules.whole).get(name)
 
-    def _copy(self, original: ModuleType) -> ModuleType:
-        from ksched.framework.configure.copying import Copier  # most runs need no cloudpickle
+    def copy_module(self, original: ModuleType, file: PluginFile | None = None) -> ModuleType:
+        """Copy a module of a plugin file, or else of the caller."""
+        with self.modules.suspended():
+            if original.__name__ in self.modules.whole:
+                return self.modules.whole[original.__name__]
+            return self._copy_from_caller(original) if file is None else self._copy_from_file(original, file)
 
-        if original.__name__ in self.modules:
-            return self.modules[original.__name__]
-        self._copier = self._copier or Copier(self)
-        complete = dict(self.modules)
+    def _copy_from_caller(self, original: ModuleType) -> ModuleType:
+        from ksched.framework.configure.models import files_loaded_by
+
+        earlier = set(self.modules.whole)
+        copied = self._copy(original, None)
+        names = {original.__name__, *self.modules.whole} - earlier
+        if not self._is_repetition:
+            sources = imported_files(names)
+            note_used(files_loaded_by(sources) | _used_by_import.get(original.__name__, {}) | sources)
+        return copied
+
+    def _copy_from_file(self, original: ModuleType, file: PluginFile) -> ModuleType:
+        earlier = len(self._warnings)
+        with file.shown():
+            copied = self._copy(original, file)
+        if copied is original or any(map(_is_iterator, self.shared.values())):
+            # This run uses up the original, so the next one executes the file again.
+            file.forget()
+            self._files.pop(file.path, None)
+            del self._warnings[earlier:]
+        if copied is original:
+            self.modules.whole.update(file.modules)
+        return copied
+
+    def _copy(self, original: ModuleType, file: PluginFile | None) -> ModuleType:
+        complete = dict(self.modules.whole)
         try:
-            return self._copier.copy(original)
+            return self._copier(file).copy_module(original)
         except Exception as error:
-            self._copier = None
-            self.modules = complete
+            self._copiers.pop(file, None)
+            self.modules.whole = complete
             self._warn(f"the module {original.__name__} ({type(error).__name__}: {error})")
             return original
 
-    def adopt(self, module: ModuleType, is_whole: bool) -> None:
-        """Take a new copy of a module. An import inside one of its functions gives a copy too."""
-        vars(module)["__builtins__"] = self._builtins
-        if is_whole:
-            self.modules[module.__name__] = module
-            if file := vars(module).get("__file__"):
-                module.__spec__ = spec_from_file_location(module.__name__, file)
+    def copy_variable(self, original: ModuleType, name: str) -> object:
+        """Copy a variable of the caller's that the policy's snapshot lacks, and that its ID thus does not cover."""
+        note_used({f"{original.__name__}.{name}": IN_MEMORY})
+        variables = vars(self.modules.get(original.__name__))
+        current = dict(variables)
+        variables[name] = self._copier(None).copy(vars(original)[name])
+        variables.update(current)  # a copied function brings its globals along
+        return variables[name]
 
-    def _import(
-        self, name: str, globals: Any = None, locals: Any = None, fromlist: Sequence[str] | None = (), level: int = 0
-    ) -> ModuleType:
-        if self._is_loading:
-            return builtins.__import__(name, globals, locals, fromlist or (), level)
-        absolute = resolve_name("." * level + name, globals["__package__"]) if level else name
-        key = (absolute, *(fromlist or ()))
-        if key not in self._imports:
-            with self.loading():
-                self._imports[key] = self._import_copy(absolute, fromlist or ())
-        return self._imports[key]
+    def _copier(self, file: PluginFile | None) -> Copier:
+        from ksched.framework.configure.copying import Copier  # most runs need no cloudpickle
 
-    def _import_copy(self, name: str, fromlist: Sequence[str]) -> ModuleType:
-        from ksched.framework.configure.pickling import UserCode
-
-        original = self._import_original(name, fromlist)
-        user_code = UserCode(module.partition(".")[0] for module in self.modules)
-        if original.__name__ == "__main__" or original.__name__ not in user_code:
-            return original
-        parts = name.split(".")
-        submodules = [".".join(parts[: depth + 1]) for depth in range(1, len(parts))]
-        for submodule in (*submodules, *(f"{name}.{part}" for part in fromlist)):
-            package, _, part = submodule.rpartition(".")
-            if submodule in sys.modules:  # its package may have been copied before it was imported
-                module = self._copy(sys.modules[submodule]) if submodule in user_code else sys.modules[submodule]
-                vars(self._copy(sys.modules[package])).setdefault(part, module)
-        return self._copy(original)
-
-    def _import_original(self, name: str, fromlist: Sequence[str]) -> ModuleType:
-        """Import a module, and warn if executing it changes another one that this run has copied already."""
-        from ksched.framework.configure.copying import checksums
-
-        if name in sys.modules and all(hasattr(sys.modules[name], part) for part in fromlist):
-            return builtins.__import__(name, fromlist=fromlist)
-        watched = {key: sys.modules[key] for key in self.modules if key in sys.modules}
-        before = checksums(watched)
-        module = builtins.__import__(name, fromlist=fromlist)
-        after = checksums(watched)
-        if changed := [variable for variable in before if after.get(variable) != before[variable]]:
-            sys.stderr.write(  # at once, since the run may fail for this reason
-                f"warning: an import from {name} inside a function changed {changed[0]}, but not this run's copy of "
-                "it. Move that import to the top of the plugin's module\n"
-            )
-        return module
+        if file not in self._copiers:
+            self._copiers[file] = Copier(self)
+        return self._copiers[file]
 
     def share(self, obj: object) -> None:
         """Note an object that cannot be copied. Locks and outputs change no result."""
@@ -240,7 +238,7 @@ class PrivateCopy:
         """Remember the variables of the modules copied so far, which the caller can import too."""
         from ksched.framework.configure.copying import checksums
 
-        self._checksums = checksums(self.modules) | (self._checksums or {})
+        self._checksums = checksums(self.modules.whole) | (self._checksums or {})
 
     def changes(self) -> tuple[str, ...]:
         """Return a note if a watched variable has changed. It is given once."""
@@ -248,7 +246,7 @@ class PrivateCopy:
             return ()
         from ksched.framework.configure.copying import checksums
 
-        now = checksums(self.modules)
+        now = checksums(self.modules.whole)
         changed = [name for name, before in self._checksums.items() if now.get(name) != before]
         if not changed:
             return ()
@@ -266,6 +264,14 @@ class PrivateCopy:
                 sys.stderr.write(f"warning: {text}\n")
 
 
+def _import_original(name: str) -> ModuleType:
+    if name not in sys.modules:
+        with UsedFiles() as used:
+            importlib.import_module(name)
+        _used_by_import[name] = used.digests
+    return importlib.import_module(name)
+
+
 def _is_iterator(obj: object) -> bool:
     is_output = isinstance(obj, io.IOBase) and (obj.closed or obj.writable())
     return isinstance(obj, Iterator) and not is_output
@@ -276,32 +282,27 @@ def active_copy() -> PrivateCopy | None:
     return _active.get()
 
 
-def private_module(key: str, load: Callable[[], ModuleType], unload: Callable[[], None] | None = None) -> ModuleType:
-    """Return the active copy of a user's module, or without one the module itself.
-
-    Args:
-        key: The module's name or file.
-        load: Returns the original.
-        unload: Given for a file, whose module ksched owns. If that holds a generator or cannot be copied, it is
-            unloaded, so that the next run executes it again.
-    """
-    note_user_code()
-    copy = _active.get()
-    if copy is None or not _is_isolating.get():
-        return load()
-    return copy.module(key, load, unload)
+def isolating_copy() -> PrivateCopy | None:
+    """Return the active copy, except within :func:`without_isolation`."""
+    return _active.get() if _is_isolating.get() else None
 
 
-def originals() -> AbstractContextManager[object]:
-    """Let ``sys.modules`` hold the caller's modules, also while a copy is active."""
-    copy = _active.get()
-    return nullcontext() if copy is None else copy.loading()
+def executing_copy() -> PrivateCopy | None:
+    """Return the copy whose modules this thread imports. That may be a thread or greenlet which its run started."""
+    return next((copy for copy in _executing[-1:] if copy.modules.are_visible()), None)
 
 
 @contextmanager
-def own_copy() -> Iterator[None]:
-    """Look up plugins in a new copy, which is dropped afterwards."""
-    with PrivateCopy().active():
+def originals() -> Iterator[None]:
+    """Let ``sys.modules`` hold the caller's modules: wait for the runs of other threads, and suspend this one's."""
+    with interpreter_lock(), _executing[-1].modules.suspended() if _executing else nullcontext():
+        yield
+
+
+@contextmanager
+def own_copy(*, is_one_policy: bool = True) -> Iterator[None]:
+    """Look up plugins in a new :class:`PrivateCopy`, which is dropped afterwards."""
+    with PrivateCopy(is_one_policy=is_one_policy).active():
         yield
 
 
@@ -324,6 +325,7 @@ def note_user_code(copied_bytes: int = 0) -> None:
     """Note that this process loads the user's code, and free earlier copies before they take much memory."""
     global _garbage, _has_user_code
     _has_user_code = True
+    watch_interpreter()
     _garbage += copied_bytes
     if _garbage > _MOST_GARBAGE:
         _garbage = 0

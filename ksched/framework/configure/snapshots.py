@@ -6,6 +6,7 @@ it. The plugins of one policy are in one file, so that they share variables. Eac
 
 from __future__ import annotations
 
+import enum
 import functools
 import gc
 import hashlib
@@ -19,6 +20,7 @@ import threading
 import uuid
 import weakref
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
@@ -26,18 +28,19 @@ from typing import Any, NamedTuple
 from ksched.errors import InputError
 from ksched.framework.configure.copying import instance_factory
 from ksched.framework.configure.fingerprint import Fingerprint, editable_file
-from ksched.framework.configure.models import loaded_models
+from ksched.framework.configure.models import Loader, loaded_models, with_current_classes
 from ksched.framework.configure.pickling import (
     CodePickler,
-    UserCode,
     cached,
     own_variables,
     quiet_pickling,
     unpickle,
 )
 from ksched.framework.configure.plugin_sources import Read, source_digest
-from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code
-from ksched.framework.configure.structure import last, new_class
+from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code, originals
+from ksched.framework.configure.structure import Call, last, new_class
+from ksched.framework.configure.used_files import note_identified
+from ksched.framework.configure.user_code import UserCode
 
 _PYTHON = "{}.{}".format(*sys.version_info)
 _PROCESS = uuid.uuid4().hex
@@ -66,6 +69,8 @@ class Snapshot(NamedTuple):
     digest: str
     content: bytes
     local_types: tuple[str, ...] = ()
+    shared_objects: int = 0
+    """The number of objects that cannot be copied, apart from locks."""
 
 
 class _Shared(NamedTuple):
@@ -76,22 +81,39 @@ class _Shared(NamedTuple):
     path: tuple[Any, ...] | None
 
 
+@originals()
 def dump(plugin: object, *, whole_modules: bool = False) -> Snapshot:
     """Take the snapshot of a plugin, or of a dict of several by name.
 
-    With ``whole_modules`` it has all variables of their modules, as plugins that were named by their module expect.
+    It has all variables of their modules, except of a script. If some cannot be copied, it has only those that the
+    plugins refer to, unless ``whole_modules`` is set.
 
     Raises:
         InputError: It cannot be pickled.
     """
+    try:
+        whole = _dump(plugin, whole_modules=True)
+    except InputError:
+        if whole_modules:
+            raise
+        return _dump(plugin, whole_modules=False)
+    if whole.shared_objects and not whole_modules:
+        with suppress(InputError):
+            return min(whole, _dump(plugin, whole_modules=False), key=operator.attrgetter("shared_objects"))
+    return whole
+
+
+def _dump(plugin: object, *, whole_modules: bool, late_imports: tuple[str, ...] = ()) -> Snapshot:
+    """Take a snapshot that also has the modules ``late_imports``, which functions import."""
     plugins = plugin.values() if type(plugin) is dict else [plugin]
+    modules = [sys.modules[name] for name in late_imports]
     payload = io.BytesIO()
     pickler = _Pickler(payload, _code_of(plugins), whole_modules)
     try:
-        pickler.dump(plugin)
+        pickler.dump(Call(last, modules, plugin))
         fingerprint = Fingerprint(pickler, pickler.shared)
         with quiet_pickling():
-            digest = fingerprint.of(plugin).hex()
+            digest = fingerprint.of([plugin, *modules]).hex()
         _unpickle(payload.getvalue(), PrivateCopy())
     except Exception as error:
         raise InputError(
@@ -99,9 +121,14 @@ def dump(plugin: object, *, whole_modules: bool = False) -> Snapshot:
             where=", ".join(plugin) if type(plugin) is dict else getattr(plugin, "__name__", type(plugin).__name__),
             hint="name the plugin by its file, FILE.py:Class, or pass isolate=False to ksched.evaluate",
         ) from error
-    content = pickle.dumps((_PYTHON, digest, tuple(sorted(fingerprint.modules)), payload.getvalue()))
-    unreachable = {shared.type_name for shared in pickler.shared.values() if shared.path is None}
-    return Snapshot(digest, content, tuple(sorted(unreachable - _NEW_LOCKS.keys())))
+    by_source = sorted(fingerprint.modules.difference(late_imports))
+    in_memory = [name for name in by_source if name in sys.modules and name in pickler.user_code]
+    if whole_modules and in_memory:
+        return _dump(plugin, whole_modules=True, late_imports=(*late_imports, *in_memory))
+    content = pickle.dumps((_PYTHON, digest, tuple(by_source), payload.getvalue()))
+    shared = [entry for entry in pickler.shared.values() if entry.type_name not in _NEW_LOCKS]
+    unreachable = {entry.type_name for entry in shared if entry.path is None}
+    return Snapshot(digest, content, tuple(sorted(unreachable)), len(shared))
 
 
 def lend(plugin: object) -> Snapshot:
@@ -122,7 +149,7 @@ def load(path: Path, where: str | None, name: str = "") -> type:
         path = path.resolve(strict=True)
         destination = active_copy() or _copy_outside_runs(path, path.stat().st_mtime_ns)
         if str(path) not in destination.snapshots:
-            with destination.loading():
+            with originals(), destination.modules.suspended():
                 destination.snapshots[str(path)] = _load(path, destination)
         classes = destination.snapshots[str(path)]
         return classes[""] if "" in classes else classes[name]
@@ -147,8 +174,11 @@ def _load(path: Path, destination: PrivateCopy) -> dict[str, type]:
     if is_lent and (is_isolating() or digest not in _held):
         raise ValueError("a run with isolate=False cannot be simulated again")
     note_user_code()
+    earlier = set(destination.modules.whole)
     content = _held[digest] if is_lent else _unpickle(payload, destination)
-    if destination.modules:
+    files = map(destination.modules.file_of, destination.modules.whole.keys() - earlier)
+    note_identified(Path(file) for file in files if file)
+    if destination.modules.whole:
         destination.watch()
     plugins = content if type(content) is dict else {"": content}
     user_code = _code_of(plugins.values())
@@ -201,9 +231,10 @@ class _Pickler(CodePickler):
         if type(obj) is _Shared:
             return "shared", *obj
         loaded = self._models.get(id(obj))
-        if loaded is None or obj is None or isinstance(obj, int):  # every None would look like the loader's
+        # Every None would look like the loader's, and a class or enumeration member belongs to its module.
+        if loaded is None or obj is None or isinstance(obj, int | type | enum.Enum):
             return None
-        return "model", loaded.loader, loaded.args, loaded.kwargs, loaded.keys
+        return "model", loaded.loader, loaded.args, loaded.kwargs, loaded.keys, *loaded.contents.definitions
 
     def share(self, obj: object) -> Any:
         token = f"{_PROCESS} {id(obj)}"
@@ -247,11 +278,22 @@ class _Unpickler(pickle.Unpickler):
 
     def persistent_load(self, key: tuple[Any, ...]) -> object:
         if key[0] == "model":
-            _, loader, args, kwargs, keys = key
-            return functools.reduce(operator.getitem, keys, loader(*args, **kwargs))
+            _, loader, args, kwargs, keys, *definitions = key
+            return functools.reduce(operator.getitem, keys, self._model(loader, args, kwargs, definitions))
         obj = _find_shared(_Shared(*key[1:]))
         self.destination.share(obj)
         return obj
+
+    def _model(self, loader: Loader[..., Any], args: Any, kwargs: Any, definitions: list[Any]) -> Any:
+        copy = self.destination
+        call = loader.call_in_run(args, kwargs)
+        if call not in copy.models:
+            copy.modules.name_definitions(definitions)
+            # The loader may unpickle objects of a script's classes, which a worker has only in this snapshot.
+            needs_script = any(definition.__module__ == "__main__" for definition in definitions)
+            with copy.modules.installed() if needs_script else nullcontext():
+                copy.models[call] = with_current_classes(loader.loaded(args, kwargs), definitions)
+        return copy.models[call]
 
 
 def _find_shared(shared: _Shared) -> object:
@@ -272,7 +314,9 @@ def _unpickle(payload: bytes, destination: PrivateCopy) -> Any:
     note_user_code(len(payload))
     unpickler = _Unpickler(io.BytesIO(payload))
     unpickler.destination = destination
-    with destination.loading():
-        content = unpickle(unpickler, destination)
-    destination.weakly_held += filter(weakref.getweakrefcount, unpickler.memo.copy().values())
+    with destination.modules.suspended():
+        content = unpickle(unpickler, destination.modules)
+        copies = unpickler.memo.copy().values()
+        destination.modules.name_definitions(copies)
+    destination.weakly_held += filter(weakref.getweakrefcount, copies)
     return content

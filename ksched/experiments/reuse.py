@@ -1,0 +1,73 @@
+"""Decide whether a finished run still holds: the files that it used beyond its ID must be unchanged."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ksched.experiments.identity import run_id
+from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, changed_files
+from ksched.result_directory.layout import ResultDirectory, State
+from ksched.runs.run_spec import RunSpec
+
+USED = "used"
+"""The key in run.json."""
+
+
+def used_facts(spec: RunSpec, used: UsedFiles) -> dict[str, Any]:
+    """Return what run.json says about the used files; nothing if the run's ID covers them all."""
+    entries = used.entries()
+    return {USED: {"folders": _folders(spec), "files": entries}} if entries else {}
+
+
+def outdated_file_warnings(used: UsedFiles) -> tuple[str, ...]:
+    """Warn of the files of which a run has used an earlier version."""
+    entries = [entry for entry in used.entries() if entry["sha256"] != IN_MEMORY]
+    return tuple(
+        f"plugin state: {path} changed after this process read it, so the run used its earlier content. "
+        "Repeat the run in a new process"
+        for path in changed_files(entries)
+    )
+
+
+def is_outdated(spec: RunSpec, facts: Mapping[str, Any]) -> bool:
+    """Return whether the run with this run.json might give another result now."""
+    used = facts.get(USED)
+    return used is not None and (used["folders"] != _folders(spec) or bool(changed_files(used["files"])))
+
+
+def current_state(spec: RunSpec, directory: ResultDirectory) -> State:
+    """Return the state of a run, which is missing if it is outdated."""
+    state = directory.state(spec.run_id)
+    if state == "done" and is_outdated(spec, directory.facts(spec.run_id)):
+        return "missing"
+    return state
+
+
+def apart_from_copies(spec: RunSpec, planned: Mapping[str, RunSpec]) -> RunSpec:
+    """Give a run another ID if a planned run has equal plugin files in another folder, beside other data."""
+    while (other := planned.get(spec.run_id)) is not None:
+        if other.scheduler is spec.scheduler or _folders(other) == _folders(spec):
+            break
+        spec = replace(spec, run_id=run_id({"copy of": spec.run_id}))
+    return spec
+
+
+def _folders(spec: RunSpec) -> list[str]:
+    """List where a run's code is named. A copy of a project has the same IDs, but uses other files."""
+    base = spec.experiment_folder or Path()
+    policy = spec.scheduler.data if spec.scheduler else {}
+    folders = {base, *((base / file).parent for file in _plugin_files([policy, spec.strategies]))}
+    return sorted({str(folder.resolve()) for folder in folders})
+
+
+def _plugin_files(value: object) -> Iterator[str]:
+    if isinstance(value, str) and ".py:" in value:
+        yield value.rpartition(":")[0]
+    elif isinstance(value, Mapping):
+        yield from _plugin_files(list(value.values()))
+    elif isinstance(value, list):
+        for item in value:
+            yield from _plugin_files(item)
