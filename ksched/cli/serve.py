@@ -63,7 +63,8 @@ def serve(
     if trace is not None:
         if nodes or snapshot is not None or controllers != "all":
             raise InputError("a trace brings its own nodes, and its workloads need controllers", where="--trace")
-        cluster: Cluster = from_trace(trace, profile, data).cluster
+        simulation = from_trace(trace, profile, data)
+        cluster: Cluster = simulation.cluster
     elif controllers == "none":
         if nodes or profile is not None:
             raise InputError("the api-server alone has no nodes and no scheduler", where="--controllers")
@@ -80,6 +81,8 @@ def serve(
     write_kubeconfig(kubeconfig, url, certificate, token)
     typer.echo(f"serving {url}\nexport KUBECONFIG={kubeconfig.resolve()}")
     with tempfile.TemporaryDirectory(prefix="ksched-") as folder, ExitStack() as stack:
+        if trace is not None:
+            stack.enter_context(simulation.copy.resumed())
         if controllers == "all":
             stack.enter_context(warning_after_decisions(cluster.scheduler, warn))
         app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)

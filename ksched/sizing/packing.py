@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ksched.framework import Framework, TieBreak
 from ksched.framework.cache import node_table
+from ksched.framework.configure.private_copy import PrivateCopy, active_copy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -59,6 +60,7 @@ class Packing:
         tie_break: TieBreak = TieBreak.RANDOM,
     ) -> None:
         self._cluster, self._nodes = cluster, nodes
+        self._copy = active_copy() or PrivateCopy()
         self._table = table = node_table(profile.features)
         leaving = cluster.removal_order(nodes) if cluster.drain else []
         for node in (*nodes, *map(_cordoned, leaving)):
@@ -150,7 +152,9 @@ class Packing:
         groups.pop("", None)
         for name, nodes in groups.items():
             loss = f"zone {name}" if domain == "zone" else name
-            yield from (one._replace(loss=loss) for one in self._without(nodes, are_deleted=domain == "zone"))
+            with self._copy.resumed():
+                stranded = self._without(nodes, are_deleted=domain == "zone")
+            yield from (one._replace(loss=loss) for one in stranded)
 
     def _without(self, nodes: Sequence[Node], *, are_deleted: bool) -> list[Pending]:
         """Move the replicas of some nodes elsewhere, and restore everything."""

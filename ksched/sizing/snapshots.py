@@ -13,7 +13,7 @@ from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
 from ksched.framework import TieBreak
 from ksched.framework.cache import node_table
-from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
@@ -45,10 +45,10 @@ _MANY_NODES = 1000
 """From this size on a search takes minutes, so its progress is also written to a log."""
 
 
-def profile_of(spec: RunSpec) -> Profile:
+def profile_of(spec: RunSpec, copy: PrivateCopy | None = None) -> Profile:
     """Load the profile that schedules a trace's pods, with a new copy of the user's plugins."""
     assert spec.scheduler is not None
-    with own_copy():
+    with (copy or PrivateCopy()).active():
         configuration = spec.scheduler.load()
     return configuration.profile(DEFAULT_SCHEDULER) or configuration.profiles[0]
 
@@ -135,7 +135,8 @@ def _planner(
     tie_break = TieBreak(spec.config["cluster"]["scheduler"]["tie_break"])
 
     def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int) -> Packing:
-        return Packing(cluster, profile_of(spec), nodes, replicas, seed, tie_break)
+        with PrivateCopy().active() as copy:
+            return Packing(cluster, profile_of(spec, copy), nodes, replicas, seed, tie_break)
 
     def show(text: str) -> None:
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):

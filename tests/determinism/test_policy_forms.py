@@ -10,10 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
 
 import ksched
+from ksched.cli.app import app
 from ksched.framework.configure import registry
 from ksched.framework.configure.private_copy import PrivateCopy
+from tests.clusters.dumps import Dump
 from tests.determinism import test_fresh_plugins
 
 folder = test_fresh_plugins.folder
@@ -228,3 +231,20 @@ def test_runs_share_the_arrays_of_a_model_that_has_the_users_classes(folder):
     values = seen(ksched.evaluate({"class": module.Mine, "file": module.__file__}, JOBS[:1], seed=[1, 2], **QUIET))
     assert values["class"] == [id(module.MODEL.weights)] * 2
     assert values["file"][0] == values["file"][1] != 0
+
+
+def pickling_filter(folder):
+    source = (
+        "import pickle\nclass Mine:\n name = 'Mine'\n def filter(self, cycle, pod, nodes):\n"
+        "  return (nodes.free('cpu') >= 0) & (type(pickle.loads(pickle.dumps(self))) is Mine)"
+    )
+    write(folder, {"stateful_filter.py": source})
+    return f"{folder}/stateful_filter.py:Mine"
+
+
+def test_a_capacity_search_finds_the_policys_classes(folder):
+    dump = Dump()
+    dump.deployment("web", dump.pool("apps", 3)[:2], cpu=900)
+    options = ["--policy", pickling_filter(folder), "--survive", "node", "-o", str(folder / "out")]
+    result = CliRunner().invoke(app, ["capacity", str(dump.write(folder)), *options])
+    assert "Mine: 2 nodes instead of 3" in result.output
