@@ -307,7 +307,7 @@ def _run(
     from ksched.result_directory.layout import ResultDirectory
 
     # Violations may be deliberate, so only a plugin that hangs stops the experiment.
-    with own_copy():
+    with own_copy(is_one_policy=False):
         for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
             warn_of_plugin(plugin, args, console)
     run_one = partial(run_plan, output=output, **options)
@@ -345,11 +345,12 @@ def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan
 
 
 def _show_plan(plan: Plan, output: Path | None) -> None:
+    from ksched.experiments.reuse import current_state
     from ksched.experiments.sweep import default_output
     from ksched.result_directory.layout import ResultDirectory
 
     directory = ResultDirectory(output or default_output(plan.experiment.name))
-    states = [directory.state(spec.run_id) for spec in plan.selected]
+    states = [current_state(spec, directory) for spec in plan.selected]
     axes = list(plan.experiment.axes)
     rows = [
         # A run has no value for an axis that does not affect it.
