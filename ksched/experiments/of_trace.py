@@ -27,11 +27,13 @@ from ksched.experiments.recorded_queues import KUEUE, quota_policy
 from ksched.experiments.rivals import extension_points, rival_of
 from ksched.framework.configure import registry
 from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, require_nodes
 from ksched.traces.load import capacities, requests
+from ksched.traces.named_workloads import is_named_workload
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
 from ksched.traces.scaled_pools import scaled_pools
@@ -215,7 +217,7 @@ class _ExperimentWriter:
         return "How long do pods wait, and how are nodes used, under tighter packing?"
 
     def _policy_lines(self, policies: dict[str, _Policy]) -> Iterator[str]:
-        shares_gpus = not is_cluster(self._trace)
+        shares_gpus = not is_cluster(self._trace) and (requests(self._trace)["gpu"] % MILLI_PER_GPU > 0).any()
         if shares_gpus:
             yield "    # GpuShare places GPU pods device by device."
         if self._queues:
@@ -307,6 +309,8 @@ class _ExperimentWriter:
             replay["mode"] = self._mode
         if self._is_timed and (self._has_queue_policies or self._study.policies):
             replay["estimates"] = self._estimates
+        if is_named_workload(self._trace) and self._is_timed:
+            replay["expand"] = "pods"  # as in the benchmark, since Job objects only cost time here
         if self._scarce_resource not in (None, "gpu"):
             replay["resource"] = self._scarce_resource
         if self._mode != "snapshot" and self._study.policies:

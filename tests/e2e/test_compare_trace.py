@@ -182,10 +182,10 @@ def test_a_filled_cluster_is_judged_by_its_idle_gpus(cli):
 @pytest.mark.slow
 def test_refusing_awkward_pods_does_not_win(cli):
     write_shares()
-    Path("picky.py").write_text(
-        PLACE
-        + "    def filter(self, cycle, pod, nodes):\n        return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)\n"
-    )
+    Path("picky.py").write_text(f"""{PLACE}
+    def filter(self, cycle, pod, nodes):
+        return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)
+""")
     finding, _ = compare(cli, "shares", "--policy", "picky.py")
     assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
 
