@@ -155,6 +155,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "path": output.path,
         "path_reason": output.path_reason,
         **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),
+        **({"keeps_starts": True} if output.keeps_starts else {}),
         **({"attempts": output.attempts} if spec.config.get("replay", {}).get("decisions") == "none" else {}),
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),

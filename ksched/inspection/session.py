@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.scheduler.dispatch import Stepper
 from ksched.common.encoding import printable
-from ksched.common.plugin_warnings import print_new
+from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
@@ -149,6 +149,9 @@ class RunSession:
             made = self.decision if self.position > position else None
             self._to_next_decision()  # which may pass a job policy's preemptions
         print_new(self._simulation.missing_input(), self._warned)
+        if self._over and self._scheduler.jobs is not None:
+            planner = self._scheduler.jobs.planner
+            print_new(filter(is_about_plugin, [*planner.warnings, *planner.confirmed.warnings()]), self._warned)
         if self._over or position == 0:
             self._simulation.copy.print_warnings()
         assert self.decision is not None

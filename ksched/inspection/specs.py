@@ -168,6 +168,7 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
 
 def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     planned = replace(planned, axes=dict(run.axes), uncached=tuple(run.facts.get("uncached_plugins", ())))
+    planned = replace(planned, keeps_starts=bool(run.facts.get("keeps_starts")))
     if planned.run_id == run.run_id:
         return planned
     facts, where = run.facts, str(run.folder / "run.json")

@@ -247,6 +247,9 @@ class JobRecovery:
 
     def plan(self, now: int) -> tuple[JobPlan, JobTable]:
         """Return the policies' plan, or one without changes if a policy raises."""
+        warnings = self._jobs.planner.warnings
+        while warnings:  # there is no report that would show them
+            self._warn(warnings.popitem()[0])
         store = self._store
         shown = self._show(self._suspects.popleft()) if self._suspects else []
         changed = store.changed | store.dirty

@@ -83,6 +83,8 @@ class RunSpec:
     trace_window: TraceWindow | None = None
     uncached: tuple[str, ...] = ()
     """The plugins that are to run without the cache although they declare ``node_local``."""
+    keeps_starts: bool = False
+    """Whether ksched asks again for the starts that it dropped, because the job policy does not."""
 
     @property
     def external(self) -> ExternalScheduler | None:
@@ -115,6 +117,8 @@ class RunOutput:
     """The plugins whose ``node_local`` proved false."""
     attempts: int = 0
     """The number of scheduling attempts, with or without a row in ``decisions``."""
+    keeps_starts: bool = False
+    """Whether the run was repeated with :attr:`RunSpec.keeps_starts`."""
 
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]

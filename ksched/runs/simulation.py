@@ -20,6 +20,7 @@ from ksched.framework.configure.global_generators import seed_generators
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
+from ksched.framework.jobs.confirmed_starts import ForgottenStart
 from ksched.framework.metering import Meter
 from ksched.framework.plugin_values import PluginValues
 from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
@@ -64,12 +65,16 @@ def simulate(
     """
     log = events / spec.run_id if events is not None and events.is_dir() else events
     try:
-        return _simulate(spec, progress, profile_plugins, log)
+        output = _simulate(spec, progress, profile_plugins, log)
+        return replace(output, uncached=spec.uncached, keeps_starts=spec.keeps_starts)
     except NotNodeLocal as error:
-        spec, warning = replace(spec, uncached=(*spec.uncached, error.plugin)), error.message
+        spec = replace(spec, uncached=(*spec.uncached, error.plugin))
+        warning = f"{error.message}; the run was repeated without caching its results. Remove node_local = True"
+    except ForgottenStart as error:
+        spec = replace(spec, keeps_starts=True)
+        warning = error.message
     output = simulate(spec, progress, profile_plugins=profile_plugins, events=events)
-    warning += "; the run was repeated without caching its results. Remove node_local = True"
-    return replace(output, warnings=(warning, *output.warnings), uncached=output.uncached or spec.uncached)
+    return replace(output, warnings=(warning, *output.warnings))
 
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
@@ -149,6 +154,8 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     for scheduler in simulation.cluster.schedulers:
         for framework in scheduler.frameworks.values():
             framework.verify_node_local()
+        if scheduler.jobs is not None:
+            scheduler.jobs.planner.confirmed.can_repeat_run = True
         if not simulation.recorder.keeps_decisions:
             scheduler.omit_explanations()
     with ignoring_division_by_zero, simulation.unknown_names, watching_plugins(simulation.plugins()) as watch:
@@ -204,6 +211,8 @@ class Simulation:
         self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
         for scheduler in cluster.schedulers:
             scheduler.objects.plugin_values = self._plugin_values
+            if scheduler.jobs is not None:
+                scheduler.jobs.planner.confirmed.keeps = spec.keeps_starts
         for framework in frameworks:
             framework.expect(expected)
 

@@ -138,6 +138,9 @@ class JobLevel:
         trigger.due = STEP
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
+        if planner.confirmed.follow(plan):
+            trigger.replan()
+            return
         is_cut = plan.guesses.resolve()
         self._starts.is_provisional = plan.guesses.is_provisional
         reserves = self._reserves(plan)

@@ -149,6 +149,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
 
     def warnings(self, end_ns: int) -> Sequence[str]:
         found = [text for level in self._levels for text in level.planner.warnings]
+        found += [text for level in self._levels for text in level.planner.confirmed.warnings()]
         if self._has_shrunk:
             found.append(
                 "elastic jobs ran below their submitted size, and their wait includes the time that their pods take "

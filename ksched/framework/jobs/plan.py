@@ -66,6 +66,7 @@ class JobPlan(PlanState):
         """Run a job if it fits and is not held, and return whether it does. Otherwise nothing changes.
 
         A running job stays where it is if that satisfies the arguments, and is resized or migrated if not.
+        A start may still be dropped: see :attr:`is_tentative`. ``jobs.running`` shows what has started.
 
         Args:
             row: The job.
@@ -74,7 +75,11 @@ class JobPlan(PlanState):
             victims: Rows to suspend as far as necessary, in this order.
             devices: With ``among``, where pods share GPUs: by node row, the devices of each new pod that lands there.
         """
-        return fit_job(self, int(row), size, among, self._rows(victims), devices) is None
+        row = int(row)
+        if fit_job(self, row, size, among, self._rows(victims), devices) is None:
+            return True
+        self.refused.add(row)
+        return False
 
     def run(self, row: int, size: int | None = None, *, nodes: npt.ArrayLike | None = None) -> None:
         """Run a job at ``size``, or on ``nodes``: a name or row for each pod.

@@ -63,6 +63,8 @@ class PlanState:
         self.guesses = Guesses(self.changes)
         self.preempted: list[int] = []
         """The victims since the last ``fill`` began, in order."""
+        self.refused: set[int] = set()
+        """The rows for which ``start`` has returned False."""
         self.assigned: dict[int, Sequence[int]] = {}
         """The nodes given to ``assign_nodes``, by row."""
         self.memories: dict[Hashable, FloatArray] = {}

@@ -10,6 +10,7 @@ import numpy as np
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.jobs.capacity import Capacity, count_on_devices
+from ksched.framework.jobs.confirmed_starts import ConfirmedStarts
 from ksched.framework.jobs.fitting import NO_CAPACITY
 from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.plan import JobPlan
@@ -65,6 +66,7 @@ class Planner:
         has_quotas = any(getattr(policy, "has_quotas", False) for policy in policies)
         self.store.can_shrink = self.allocates and not has_quotas
         self.starting = self.store.states.starting
+        self.confirmed = ConfirmedStarts(policies, self.store)
         self.leaving: dict[str, Leaving] = {}
         self.reasons: Interner[tuple[str, str]] = Interner()
         """The plugins and messages that jobs have been held with."""
@@ -118,6 +120,8 @@ class Planner:
             policies = self._admitting
         for policy in policies:
             plan.policy = policy
+            if self.confirmed.keeps:
+                self.confirmed.start_again(plan)
             rounds = self.rounds
             memories = len(plan.memories)
             sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)

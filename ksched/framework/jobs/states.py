@@ -6,6 +6,7 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from ksched.framework.jobs.plan_state import Change
     from ksched.framework.jobs.store import Job
 
 
@@ -32,6 +33,8 @@ class JobStates:
         self.starting: dict[Job, None] = {}
         self.stalled: dict[Job, None] = {}
         self.absent: dict[Job, None] = {}
+        self.confirmed: dict[Job, Change] = {}
+        """The starts that a user's policy has planned, until the job runs or loses its pods."""
 
     def move(self, job: Job, state: JobState) -> None:
         """Put a job in a state."""
@@ -46,6 +49,8 @@ class JobStates:
         elif before is ABSENT:
             del self.absent[job]
         job.state = state
+        if self.confirmed and (state is RUNNING or state is ABSENT or state is GONE):
+            self.confirmed.pop(job, None)
         if state is STARTING:
             self.starting[job] = None
         elif state is STALLED:
