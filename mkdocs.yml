@@ -26,29 +26,6 @@ plugins:
   - mkdocs-jupyter:
       include_source: true
       ignore_h1_titles: true
-  - mkdocstrings:
-      handlers:
-        python:
-          paths: [.]
-          options:
-            extensions: [docs/tools/docstring_markup.py]
-            docstring_options: {warn_missing_types: false, returns_multiple_items: false}
-            docstring_section_style: list
-            filters: ["!^_", "^__call__$"]
-            heading_level: 3
-            line_length: 80
-            members_order: source
-            merge_init_into_class: true
-            separate_signature: true
-            show_attribute_values: false
-            show_bases: false
-            show_if_no_docstring: true
-            show_labels: false
-            show_root_heading: true
-            show_signature_annotations: true
-            show_source: false
-            show_symbol_type_heading: true
-            signature_crossrefs: true
 
 markdown_extensions:
   - admonition
@@ -67,6 +44,8 @@ nav:
       - glossary.md
   - Policies:
       - guides/plugins.md
+      - guides/plugin-recipes.md
+      - guides/naming-policies.md
       - guides/stateful-plugins.md
       - guides/queue-policies.md
       - guides/job-policies.md

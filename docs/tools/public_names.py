@@ -30,7 +30,11 @@ _DOTTED = re.compile(rf"(?<![\w./-]){_PACKAGE}(?:\.\w+)+(?::\w+)?")
 def manual(root: Path) -> str:
     """Return the text of the manual, its notebooks and the experiments' descriptions."""
     patterns = ("README.md", "docs/**/*.md", "experiments/**/*.md", "experiments/**/*.yaml")
-    pages = [path.read_text("utf-8") for pattern in patterns for path in root.glob(pattern) if path.name != PAGE]
+    paths = {path for pattern in patterns for path in root.glob(pattern) if path.name != PAGE}
+    for outline in root.glob("docs/tools/api/*.md.in"):  # a name is not public because a docstring mentions it
+        paths.discard(root / "docs" / "api" / outline.stem)
+        paths.add(outline)
+    pages = [path.read_text("utf-8") for path in sorted(paths)]
     notebooks = [json.loads(path.read_text("utf-8")) for path in root.glob("docs/notebooks/*.ipynb")]
     return "\n".join([*pages, *("".join(cell["source"]) for notebook in notebooks for cell in notebook["cells"])])
 

@@ -1,4 +1,4 @@
-"""Generate docs/reference/: commands, file keys, plugins and columns. mkdocstrings builds docs/api/.
+"""Generate docs/reference/ (commands, file keys, plugins and columns) and docs/api/ (the Python reference).
 
 python docs/tools/write_reference.py
 """
@@ -17,6 +17,7 @@ from model_keys import key_tables, keys_page
 from plugin_errors import plugin_errors
 from public_names import by_module, public_names, released_names
 from pydantic import BaseModel
+from python_reference import api_pages
 
 from ksched.experiments.file import ExperimentKeys
 from ksched.experiments.policy import PolicyFragment
@@ -36,24 +37,34 @@ from ksched.traces.jobs.usual_columns import JOB_COLUMNS, NODE_COLUMNS, Meaning
 from ksched.traces.replicates import ReplicateOptions
 
 FOLDER = Path(__file__).resolve().parents[1] / "reference"
+API_FOLDER = FOLDER.with_name("api")
 COMMAND = "python docs/tools/write_reference.py"
 NOTE = f"<!-- Made from the code by {COMMAND}; edits are lost. -->"
 
 
 def pages() -> dict[str, str]:
     """Return the text of every page by file name."""
-    return {f"{name}.md": f"{make().strip()}\n".replace("\n", f"\n\n{NOTE}\n", 1) for name, make in PAGES.items()}
+    return {f"{name}.md": _with_note(make()) for name, make in PAGES.items()}
+
+
+def python_pages() -> dict[str, str]:
+    """Return the text of every page of the Python reference by file name."""
+    return {name: _with_note(text) for name, text in api_pages().items()}
+
+
+def _with_note(text: str) -> str:
+    return f"{text.strip()}\n".replace("\n", f"\n\n{NOTE}\n", 1)
 
 
 def write() -> None:
     """Write every page, and delete obsolete ones."""
-    FOLDER.mkdir(exist_ok=True)
-    written = pages()
-    for path in FOLDER.glob("*.md"):
-        if path.name not in written:
-            path.unlink()
-    for name, text in written.items():
-        (FOLDER / name).write_text(text, encoding="utf-8")
+    for folder, written in ((FOLDER, pages()), (API_FOLDER, python_pages())):
+        folder.mkdir(exist_ok=True)
+        for path in folder.glob("*.md"):
+            if path.name not in written:
+                path.unlink()
+        for name, text in written.items():
+            (folder / name).write_text(text, encoding="utf-8")
 
 
 _PUBLIC_API = """\

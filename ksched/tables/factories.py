@@ -27,6 +27,7 @@ def make_node(
     gpus: int = 0,
     gpu_model: str = "T4",
     labels: Mapping[str, str] | None = None,
+    annotations: Mapping[str, str] | None = None,
     taints: Iterable[str] = (),
     unschedulable: bool = False,
     images: Mapping[str, int] | None = None,
@@ -42,6 +43,7 @@ def make_node(
         gpus: The number of GPUs.
         gpu_model: Their model.
         labels: Labels that add to or override the hostname, operating system and architecture.
+        annotations: Its annotations.
         taints: Taints in kubectl's syntax: "key=value:NoSchedule", "key:NoExecute".
         unschedulable: Whether it is cordoned.
         images: The size in bytes of each image on it.
@@ -71,6 +73,8 @@ def make_node(
     if unschedulable:
         spec["unschedulable"] = True
     metadata = {"name": name, "labels": all_labels}
+    if annotations:
+        metadata["annotations"] = dict(annotations)
     node = _parse({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status})
     assert isinstance(node, Node)
     return node
@@ -84,6 +88,7 @@ def make_pod(
     memory: Amount | None = None,
     gpu_milli: int | None = None,
     requests: Mapping[str, Amount] | None = None,
+    limits: Mapping[str, Amount] | None = None,
     labels: Mapping[str, str] | None = None,
     annotations: Mapping[str, str] | None = None,
     tolerations: Iterable[str] = (),
@@ -104,6 +109,7 @@ def make_pod(
         memory: The memory request.
         gpu_milli: The GPU request, in thousandths of a GPU.
         requests: Other requests.
+        limits: The limits of its first container.
         labels: Its labels.
         annotations: Its annotations.
         tolerations: "key=value:Effect" or "key:Effect" (operator Exists). Omit ":Effect" for all effects; "*" tolerates
@@ -129,8 +135,9 @@ def make_pod(
     asked = {"cpu": cpu, "memory": memory, GPU_MILLI: gpu_milli, **(requests or {})}
     containers: list[dict[str, Any]] = [{"name": f"c{i}", "image": image} for i, image in enumerate(images)]
     amounts = {name: str(amount) for name, amount in asked.items() if amount is not None}
-    limits = {name: amount for name, amount in amounts.items() if is_extended(name)}  # the api-server requires them
-    containers[0]["resources"] = {"requests": amounts} | ({"limits": limits} if limits else {})
+    capped = {name: amount for name, amount in amounts.items() if is_extended(name)}  # the api-server requires them
+    capped |= {name: str(amount) for name, amount in (limits or {}).items()}
+    containers[0]["resources"] = {"requests": amounts} | ({"limits": capped} if capped else {})
     ports = [{"containerPort": port, "hostPort": port} for port in host_ports]
     if ports:
         containers[0]["ports"] = ports

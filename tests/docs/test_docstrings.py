@@ -13,13 +13,13 @@ from pathlib import Path
 import griffe
 import numpy as np
 import pytest
+from python_reference import documented_names
 
 import ksched
 from ksched.report import statistics
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = "".join(path.read_text("utf-8") for path in sorted(ROOT.glob("docs/api/*.md")))
-DOCUMENTED = {name: pkgutil.resolve_name(name) for name in re.findall(r"^::: (\S+)", PAGES, re.MULTILINE)}
+DOCUMENTED = {name: pkgutil.resolve_name(name) for name in documented_names()}
 FUNCTIONS = [name for name, value in DOCUMENTED.items() if inspect.isfunction(value)]
 ASSUMED = {"ksched": ksched, "np": np, "stats": statistics}
 """The imports that the reference tells its readers to make."""

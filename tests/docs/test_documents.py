@@ -264,7 +264,8 @@ def test_what_a_document_shows_happens(
 
 def test_links_between_documents_lead_somewhere() -> None:
     for document in DOCUMENTS:
-        for target in re.findall(r"\]\(([^)#:]+?)(?:#[^)]*)?\)", document.read_text(encoding="utf-8")):
+        prose = _FENCE.sub("", document.read_text(encoding="utf-8"))
+        for target in re.findall(r"\]\(([^)#:]+?)(?:#[^)]*)?\)", prose):
             path = (document.parent / target).resolve()
             assert path.exists(), f"{document.relative_to(ROOT)} links to {target}"
 

@@ -15,7 +15,7 @@ from markup import markdown_table, plain_docstring
 from model_keys import said, sections
 from public_names import LIST, public_names
 from pydantic import BaseModel, Field
-from write_reference import COMMAND, FOLDER, MODELS, pages, shipped_plugins
+from write_reference import API_FOLDER, COMMAND, FOLDER, MODELS, pages, python_pages, shipped_plugins
 
 import ksched
 from ksched.cli.app import app
@@ -76,6 +76,18 @@ def test_the_pages_are_up_to_date(generated: dict[str, str]) -> None:
     written = {path.name: path.read_text(encoding="utf-8") for path in FOLDER.glob("*.md")}
     changed = sorted(name for name in generated.keys() | written.keys() if generated.get(name) != written.get(name))
     assert not changed, f"docs/reference/ is not what the code says. Run: {COMMAND}"
+
+
+@pytest.mark.slow
+def test_the_python_reference_is_up_to_date() -> None:
+    written = {path.name: path.read_text(encoding="utf-8") for path in API_FOLDER.glob("*.md")}
+    is_current = written == python_pages()
+    assert is_current, f"docs/api/ is not what the code says. Run: {COMMAND}"
+
+
+@pytest.mark.parametrize("member", ["per_taints(fn", "groups(column", "is_tentative: bool", "submit_s`"])
+def test_the_contract_has_methods_inherited_properties_and_columns(member: str) -> None:
+    assert f"- `{member}" in (API_FOLDER / "plugin-contract.md").read_text(encoding="utf-8")
 
 
 def expanded(table: Table) -> list[str]:
@@ -201,7 +213,7 @@ def test_every_extension_point_is_in_the_plugin_contract() -> None:
     for module in (protocols, descheduling):
         for name, value in vars(module).items():
             if isinstance(value, type) and value.__module__ == module.__name__ and not name.startswith("_"):
-                assert f"::: {module.__name__}.{value.__name__}\n" in page
+                assert f"### `{module.__name__}.{value.__name__}`\n" in page
 
 
 @pytest.mark.slow

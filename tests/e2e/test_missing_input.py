@@ -218,3 +218,24 @@ def test_a_recording_passes_its_choice_on(cli):
     trace = ksched.load_trace("history")
     assert [json.loads(text)["annotations"][MOST] for text in trace.pods["metadata"].to_pylist()] == ["2"] * 4
     assert [node.metadata.annotations[MOST] for node in cluster_nodes(trace)] == ["2"] * 4
+
+
+class LimitCap:
+    name = "LimitCap"
+    node_local = True
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.limits("cpu") + pod.limit("cpu") <= 3000
+
+
+@pytest.mark.parametrize("full_model", [False, True])
+def test_the_limits_of_a_dump_reach_a_cached_plugin(full_model):
+    items = manifests({})
+    for pod, limit in zip(items[1::2], "2234", strict=True):
+        pod["spec"]["containers"][0]["resources"]["limits"] = {"cpu": limit}
+    write_dump(items)
+    policy = {"mine": [LimitCap, "BestFit"]}
+    result = ksched.evaluate(policy, "dump.json", cluster={"full_model": full_model}, jobs=1, progress=False)
+    nodes = result.table("pods")["node"].dropna()
+    assert len(nodes) == nodes.nunique() == 3
+    assert "no pod has a limit" not in str(result)

@@ -235,7 +235,8 @@ def test_a_victim_is_stopped_for_its_device_although_the_total_would_do(tmp_path
 
 @pytest.mark.slow
 def test_an_unknown_owner_is_reported(tmp_path):
-    (warning,) = run(tmp_path, "DominantResourceFairness", [(0, 1, 1)], args={"weights": {"nobody": 2}}).warnings
+    warning, missing = run(tmp_path, "DominantResourceFairness", [(0, 1, 1)], args={"weights": {"nobody": 2}}).warnings
+    assert "no queue, tenant or user" in missing
     assert "nobody" in warning
 
 

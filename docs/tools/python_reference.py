@@ -1,0 +1,149 @@
+"""Render docs/api/ as plain Markdown, so that it reads the same in a clone and on the site.
+
+Each page has an outline in ``api/``, where a line ``::: NAME`` stands for the documentation of that object.
+"""
+
+from __future__ import annotations
+
+import inspect
+import pkgutil
+import re
+import textwrap
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import griffe
+from markup import plain_docstring
+
+OUTLINES = sorted(Path(__file__).with_name("api").glob("*.md.in"))
+_ENTRY = re.compile(r"^::: (\S+)\n+", re.MULTILINE)
+_SECTION = re.compile(r"^(Args|Attributes|Returns|Yields|Raises|Warns|Examples?):\n((?:(?:    .*)?\n)+)", re.MULTILINE)
+_WIDTH = 100
+
+
+def documented_names() -> list[str]:
+    """List the objects of all pages."""
+    return [name for path in OUTLINES for name in _ENTRY.findall(path.read_text("utf-8"))]
+
+
+def api_pages() -> dict[str, str]:
+    """Return the text of every page by file name."""
+    return {path.stem: _ENTRY.sub(lambda match: _entry(match[1]), path.read_text("utf-8")) for path in OUTLINES}
+
+
+@cache
+def _parsed_module(name: str) -> griffe.Module:
+    path = Path(inspect.getfile(pkgutil.resolve_name(f"{name}:")))
+    return griffe.visit(name, path, path.read_text("utf-8"))
+
+
+def _parsed(value: Any) -> Any:
+    """Find the source of a class or function, which has the annotations as written and the attributes' docstrings."""
+    return _parsed_module(value.__module__).members[value.__name__]
+
+
+def _entry(name: str) -> str:
+    value = pkgutil.resolve_name(name)
+    if inspect.ismodule(value):
+        return f"{_markdown(value.__doc__)}\n\n"
+    source = _parsed(value)
+    parts = [f'<a id="{name}"></a>', f"### `{name}`"]
+    if inspect.isclass(value):
+        constructor = source.members.get("__init__")
+        if constructor is not None:
+            parts.append(_code_block(source.name, constructor))
+        parts += [_markdown(_docstring(source)), _markdown(_docstring(constructor))]
+        if members := list(filter(None, _members(value))):
+            parts += ["**Members:**", *members]
+    else:
+        parts += [_code_block(source.name, source), _markdown(_docstring(source))]
+    return "\n\n".join(filter(None, parts)) + "\n\n"
+
+
+def _members(cls: type) -> Iterator[str]:
+    """Describe the public members, with those of the base classes that have no entry of their own."""
+    entries = {name.rpartition(".")[2]: name for name in documented_names()}
+    seen: set[str] = set()
+    for base in cls.__mro__:
+        if not base.__module__.startswith("ksched.") or "._compat" in base.__module__:
+            continue
+        if base is not cls and base.__name__ in entries:
+            yield f"It also has the members of `{entries[base.__name__]}`."
+            return
+        for name, member in _parsed(base).members.items():
+            is_public = name == "__call__" or not name.startswith("_")
+            if is_public and name not in seen and not member.is_alias:
+                seen.add(name)
+                yield _member(base, member)
+
+
+def _member(cls: type, member: Any) -> str:
+    text = _docstring(member)
+    value = vars(cls).get(member.name)
+    is_column = type(value).__module__.startswith("ksched.") and hasattr(value, "__get__")
+    if is_column:
+        heading = member.name
+        text = value.__doc__
+    elif member.is_function:
+        heading = f"{member.name}({', '.join(_parameters(member))}){_result(member)}"
+    else:
+        annotation = getattr(member, "annotation", None)
+        is_listed = f"    {member.name}: " in (cls.__doc__ or "")
+        if not text and (is_listed or annotation is None):
+            return ""
+        heading = member.name if annotation is None else f"{member.name}: {annotation}"
+    if not text:
+        return f"- `{heading}`"
+    return f"- `{heading}`<br>\n{textwrap.indent(_markdown(text), '    ')}"
+
+
+def _code_block(name: str, function: griffe.Function) -> str:
+    parameters = list(_parameters(function))
+    signature = f"{name}({', '.join(parameters)}){_result(function)}"
+    if len(signature) > _WIDTH:
+        lines = "".join(f"    {parameter},\n" for parameter in parameters)
+        signature = f"{name}(\n{lines}){_result(function)}"
+    return f"```python\n{signature}\n```"
+
+
+def _parameters(function: griffe.Function) -> Iterator[str]:
+    stars = {griffe.ParameterKind.var_positional: "*", griffe.ParameterKind.var_keyword: "**"}
+    has_star = False
+    for parameter in function.parameters:
+        if parameter.name in ("self", "cls"):
+            continue
+        if parameter.kind is griffe.ParameterKind.keyword_only and not has_star:
+            has_star = True
+            yield "*"
+        text = parameter.name if parameter.annotation is None else f"{parameter.name}: {parameter.annotation}"
+        if parameter.kind in stars:
+            has_star = True
+            yield stars[parameter.kind] + text
+        else:
+            yield text if parameter.default is None else f"{text} = {parameter.default}"
+
+
+def _result(function: griffe.Function) -> str:
+    return "" if function.returns is None or function.name == "__init__" else f" -> {function.returns}"
+
+
+def _docstring(source: griffe.Object | None) -> str:
+    return source.docstring.value if source is not None and source.docstring else ""
+
+
+def _markdown(docstring: str | None) -> str:
+    text = plain_docstring("\n" + (docstring or ""))
+    return _SECTION.sub(_section, text + "\n").strip()
+
+
+def _section(match: re.Match[str]) -> str:
+    title = match[1]
+    body = textwrap.dedent(match[2]).strip()
+    if title.startswith("Example"):
+        return re.sub(r"^>>> .*(?:\n.+)*", r"```pycon\n\g<0>\n```", body, flags=re.MULTILINE) + "\n\n"
+    if title in ("Returns", "Yields"):
+        return f"**{title}:** {body}\n\n"
+    items = re.sub(r"^(\S+): ", r"- `\1`: ", body, flags=re.MULTILINE)
+    return f"**{title}:**\n\n{items}\n\n"
