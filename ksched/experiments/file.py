@@ -32,6 +32,7 @@ from typing import Any, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
+from ksched.accounting.rule_names import RULES
 from ksched.common import limits
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
@@ -42,7 +43,7 @@ from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
-from ksched.result_directory.layout import EXPORTS, RULES, RUN_COLUMNS
+from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions

@@ -44,14 +44,6 @@ POLICIES_FILE = "policies.json"
 """One-line policy descriptions (ksched.inspection.policy_ideas)."""
 EXPORTS = ("load-curves",)
 """Files an experiment may ask for beside its results (ksched.report.export.load_curves)."""
-GANGS = "gangs"
-QUOTAS = "quotas"
-CONSTRAINTS = "constraints"
-GPU_DEVICES = "gpu-devices"
-TOPOLOGY = "topology"
-ADMISSION = "admission"
-RULES = (GANGS, QUOTAS, CONSTRAINTS, GPU_DEVICES, TOPOLOGY, ADMISSION)
-"""The rules that every policy has to keep, unless the experiment ``studies`` them (ksched.report.analysis.rules)."""
 RUN_COLUMNS = (
     "run_id",
     "status",

@@ -13,13 +13,13 @@ from functools import partial
 import numpy as np
 import pyarrow as pa
 
+from ksched.accounting.rule_names import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Framework, load_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.node_labels import topology_label
-from ksched.result_directory.layout import CONSTRAINTS, GANGS, GPU_DEVICES, TOPOLOGY
 from ksched.runs.feature import Setup
 from ksched.runs.recording.pod_log import PodLog
 from ksched.runs.replay_options import claims_gpus

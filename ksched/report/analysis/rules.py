@@ -14,9 +14,9 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
-from ksched.result_directory.layout import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 
 Floats = npt.NDArray[np.float64]
 
