@@ -8,6 +8,7 @@ decisions.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,10 +24,12 @@ from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
+from ksched.framework.configure.global_generators import kept_generators
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin, with_args, with_plugin, with_weights
+from ksched.framework.protocols import is_shipped
 from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
@@ -339,8 +342,12 @@ class RunSession:
             other = twin(framework, profile)
             return other, held.pod, other.new_cycle(held.pod, now=moment.now, attempt=moment.attempt)
 
+        # A plugin that the query adds uses the caller's modules, and the run's own plugins use its copy.
+        added = {plugin.cls for plugin in (profile or framework.profile).plugins()}
+        added -= {plugin.cls for plugin in framework.profile.plugins()}
+        modules = self._simulation.copy.resumed() if all(map(is_shipped, added)) else nullcontext()
         # Two copies, because a stateful plugin may answer a second query differently.
-        with framework.objects.plugin_values.paused():
+        with modules, kept_generators(), framework.objects.plugin_values.paused():
             decider, pod, cycle = new_query()
             explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
         explanation.decision.time_ns += self._offset_ns

@@ -21,7 +21,9 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand, merge
 from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, load_experiment
 from ksched.experiments.plan import make_plan
+from ksched.experiments.reuse import is_outdated
 from ksched.experiments.store import ORIGIN
+from ksched.framework.configure.private_copy import own_copy
 from ksched.inspection.reopen import RecordedRun
 from ksched.result_directory.layout import kubernetes_of, read_json
 from ksched.runs.cluster_options import ClusterOptions
@@ -170,7 +172,8 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     planned = replace(planned, axes=dict(run.axes), uncached=tuple(run.facts.get("uncached_plugins", ())))
     planned = replace(planned, keeps_starts=bool(run.facts.get("keeps_starts")))
     if planned.run_id == run.run_id:
-        return planned
+        # Another ID tells the callers that this is not exactly the recorded run.
+        return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned
     facts, where = run.facts, str(run.folder / "run.json")
     if planned.trace["content_hash"] != facts["trace"]["content_hash"]:
         raise InputError("the trace changed after the run", where=planned.trace_source)
@@ -193,6 +196,7 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     )
 
 
+@own_copy()
 def _recorded_scheduler(policy: dict[str, Any], current: SchedulerSource, where: str) -> SchedulerSource:
     """Undo ``canonical_policy``: put back the plugin files and file arguments that ``current`` names."""
     loaded = current.load()

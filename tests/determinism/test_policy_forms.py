@@ -248,3 +248,8 @@ def test_a_capacity_search_finds_the_policys_classes(folder):
     options = ["--policy", pickling_filter(folder), "--survive", "node", "-o", str(folder / "out")]
     result = CliRunner().invoke(app, ["capacity", str(dump.write(folder)), *options])
     assert "Mine: 2 nodes instead of 3" in result.output
+
+
+def test_a_query_finds_the_policys_classes(folder):
+    session = ksched.start_trace(JOBS, nodes=QUIET["nodes"], policy=pickling_filter(folder))
+    assert session.explain().decision.node == "a"

@@ -56,6 +56,8 @@ class UserCode:
         """Return the imported modules that :meth:`can_execute` accepts."""
         modules = {}
         for name, module in sys.modules.copy().items():
+            if name.partition(".")[0] in RESERVED_NAMES:
+                continue
             # Reading an attribute of another type of module may import a library.
             spec = vars(module).get("__spec__") if type(module) is ModuleType else None
             if spec is not None and spec.name == name and name != "__main__":
