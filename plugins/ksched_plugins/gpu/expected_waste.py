@@ -1,7 +1,7 @@
 """ExpectedWaste: the node and device on which the GPU capacity that will finally stay idle grows least.
 
 FGD asks which typical pods fit a node now. This score looks further, to the time when the node is full. A node's
-cost, in thousandths of a GPU, has three terms:
+cost, in GPUs, has three terms:
 
     remainders   the part of each device that no combination of the likely shares will fill
     stranding    the rest of its free GPU capacity, as far as its CPU or memory will run out first
@@ -74,14 +74,15 @@ class ExpectedWaste:
         """Return how much each node's cost falls with the pod on its best device, float64[n]."""
         self._update(cycle.cluster)
         free = nodes.devices.free.T
-        remainders = self._remainder.take(free, mode="clip").sum(axis=0)
-        usable = nodes.devices.milli_free - remainders
+        usable = self._usable.take(free, mode="clip").sum(axis=0)
         whole = nodes.devices.wholly_free
-        cpu, memory = nodes.free_of((CPU, MEMORY))
-        gain = self._cost(nodes.rows, usable, whole, self._supported(cpu, memory))
+        by_cpu, by_memory = self._supported(nodes)
+        credit_rows = nodes.rows * self._whole_credit.shape[1]
+        gain = self._cost(usable, np.minimum(by_cpu, by_memory), whole, credit_rows)
         if pod.gpu is not None:
-            gain -= self._model_credit[nodes.rows] * pod.gpu.total_milli
-            usable -= pod.gpu.total_milli
+            gpus = pod.gpu.total_milli / WHOLE
+            gain -= self._model_credit.take(nodes.rows) * gpus
+            usable -= gpus
             if pod.gpu.milli == WHOLE:
                 whole = whole - pod.gpu.count
             else:
@@ -90,42 +91,41 @@ class ExpectedWaste:
                 gain -= least
                 usable -= least
                 whole = whole - (least == growth[WHOLE])
-        supported = self._supported(cpu - pod.request(CPU), memory - pod.request(MEMORY))
-        gain -= self._cost(nodes.rows, usable, whole, supported)
+        by_cpu -= pod.request(CPU) * self._gpus_per_host.item(0)
+        by_memory -= pod.request(MEMORY) * self._gpus_per_host.item(1)
+        gain -= self._cost(np.abs(usable), np.minimum(by_cpu, by_memory), whole, credit_rows)
         # Among equal nodes, such as those without GPUs, the one with the least free CPU wins.
-        return np.asarray(gain.round(3) - 1e-10 * cpu)
+        return np.asarray(np.rint(1e6 * gain) - by_cpu * (1e-7 / self._gpus_per_host.item(0)))
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Choose the device that :meth:`score` counted on, and learn from the pod."""
+        """Give a share the device that :meth:`score` counted on, and learn from the pod."""
         self._update(cycle.cluster)  # a pod may get its node without a score
-        if pod.gpu is not None:
+        if pod.gpu is not None and pod.gpu.milli < WHOLE:
             free = cycle.free_devices(node_name)
             points = -self._growth(pod.gpu.milli).take(free, mode="clip")
             cycle.devices = choose_devices(free, pod.gpu, points.tolist())
         self._learn(ExpectedPod(pod.info, 1))
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
-        """Give up the devices."""
+        """Give up the device."""
         cycle.devices = None
 
-    def _cost(self, rows: AnyArray, usable: AnyArray, whole: AnyArray, supported: AnyArray) -> AnyArray:
+    def _cost(self, usable: AnyArray, supported: AnyArray, whole: AnyArray, credit_rows: AnyArray) -> AnyArray:
         """Return the expected stranding of some nodes, less their credit for ``whole`` devices."""
         excess = usable - supported
-        stranded = 0.5 * (excess + np.sqrt(excess * excess + self._variance * np.abs(usable)))
-        whole = np.minimum(whole, supported / WHOLE).astype(np.intp)
-        credit = self._whole_credit.take(rows * self._whole_credit.shape[1] + whole, mode="clip")
-        return np.asarray(stranded - credit)
+        stranded = 0.5 * (excess + np.sqrt(excess * excess + self._variance * usable))
+        whole = np.minimum(whole, supported.astype(np.intp))
+        return np.asarray(stranded - self._whole_credit.take(credit_rows + whole, mode="clip"))
 
-    def _supported(self, cpu: AnyArray, memory: AnyArray) -> AnyArray:
-        """Return the milli-GPU for which free CPU and memory suffice. A resource that nobody requests always does."""
-        cpu_need, memory_need = self._host_per_milli
-        return np.asarray(np.minimum((cpu + 1) / cpu_need, (memory + 1) / memory_need))
+    def _supported(self, nodes: NodeView) -> FloatArray:
+        """Return the GPUs for which the free CPU suffices, and the free memory. What nobody requests always does."""
+        return np.asarray((nodes.free_of((CPU, MEMORY)) + 1.0) * self._gpus_per_host)
 
     def _growth(self, milli: int) -> FloatArray:
         """Return how much a share adds to a device's remainder, by its free milli; most where it does not fit."""
-        growth = np.full(WHOLE + 1, float(WHOLE))
-        growth[milli:] = self._remainder[: WHOLE + 1 - milli] - self._remainder[milli:]
-        growth[WHOLE] += 0.01  # of two equal devices, keep the whole one
+        growth = np.ones(WHOLE + 1)
+        growth[milli:] = self._usable[milli:] - self._usable[:-milli] - milli / WHOLE
+        growth[WHOLE] += 1e-5  # of two equal devices, keep the whole one
         return growth
 
     def _learn(self, pod: ExpectedPod) -> None:
@@ -151,36 +151,38 @@ class ExpectedWaste:
         cpu, memory, milli, devices = np.array(list(requests), dtype=np.float64).T
         pods = np.array(list(requests.values()))
         gpu_pods = pods * (devices > 0)
-        gpu = milli * devices
-        host = np.array([cpu, memory]) / (pods @ gpu)
-        own_need = np.maximum(host @ gpu_pods, 1e-6)
+        gpus = milli * devices / WHOLE
+        host = np.array([cpu, memory]) / (pods @ gpus)
+        own_need = np.maximum(host @ gpu_pods, 1e-2)
         # Pods without GPUs compete for the same CPU. If they need more than the GPU pods, they have other nodes.
-        self._host_per_milli = self._args.host_share * (host @ pods).clip(own_need, 2 * own_need)
-        self._variance = gpu_pods @ (cpu / own_need[0] - gpu) ** 2 / (pods @ gpu)
-        frequency = np.bincount(milli.astype(np.intp), gpu_pods / gpu_pods.sum())
-        self._remainder = expected_remainders(self._args.arrivals * frequency)
+        need = (host @ pods).clip(own_need, 2 * own_need)
+        self._gpus_per_host = 1 / (self._args.host_share * need[:, None])
+        self._variance = gpu_pods @ (cpu / own_need[0] - gpus) ** 2 / (pods @ gpus)
+        arrivals = self._args.arrivals * gpu_pods / gpu_pods.sum()
+        remainders = expected_remainders(np.bincount(milli.astype(np.intp), arrivals))
+        self._usable = np.maximum(np.arange(WHOLE + 1) - remainders, 0) / WHOLE
 
     def _price_capacity(self, cluster: NodeView) -> None:
         """Credit the capacity that a kind of pod can use, by its share of the demand over that of the supply."""
         devices = cluster.devices
-        usable = np.maximum(devices.milli_free - self._remainder.take(devices.free, mode="clip").sum(axis=1), 0)
-        whole = np.minimum(devices.wholly_free, self._supported(*cluster.free_of((CPU, MEMORY)).clip(0)) // WHOLE)
+        usable = self._usable.take(devices.free, mode="clip").sum(axis=1)
+        whole = self._supported(cluster).min(axis=0).clip(0, devices.wholly_free)
         models, model_of_node = np.unique(devices.model, return_inverse=True)
         counts = np.arange(devices.free.shape[1] + 1)
         self._model_credit = np.zeros(len(cluster))
         self._whole_credit = np.zeros((len(cluster), len(counts)))
         for (width, allowed), demand in self._demand.items():
             is_allowed = np.array([model in allowed or not allowed for model in models])[model_of_node]
-            supply = is_allowed @ (usable if width == 1 else whole // width * width * WHOLE)
-            pressure = min(demand / self._demand.total() * usable.sum() / (supply + 1), 1)
+            supply = is_allowed @ (usable if width == 1 else whole // width * width)
+            pressure = min(demand / self._demand.total() * usable.sum() / (supply + 1 / WHOLE), 1)
             credit = is_allowed * self._args.scarcity * pressure**_STEEPNESS
             if width == 1:
                 self._model_credit += credit
             else:
-                self._whole_credit += np.outer(credit, counts // width * width * WHOLE)
+                self._whole_credit += np.outer(credit, counts // width * width)
 
 
-def expected_remainders(arrivals: FloatArray) -> FloatArray:
+def expected_remainders(arrivals: AnyArray) -> FloatArray:
     """Return what will finally stay idle of a device, by its free milli.
 
     Shares of each size arrive in a Poisson process with the mean ``arrivals[size]``. The device takes the one that
