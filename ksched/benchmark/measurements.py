@@ -11,8 +11,8 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite
+from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.rules import Violation

@@ -310,7 +310,7 @@ def _run(
     with own_copy(is_one_policy=False):
         for plugin, args in own_plugins(plan, ResultDirectory(output or default_output(plan.experiment.name))):
             warn_of_plugin(plugin, args, console)
-    run_one = partial(run_plan, output=output, **options)
+    run_one: Callable[..., Sweep] = partial(run_plan, output=output, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
         if pilot is not None:

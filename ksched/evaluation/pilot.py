@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from ksched.common.significance import fewest_replicates
 from ksched.experiments.file import SEED
 from ksched.experiments.of_trace import TraceStudy
 from ksched.experiments.plan import Plan
@@ -21,7 +22,6 @@ from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
 from ksched.report.data.results import Results, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
-from ksched.report.statistics.signed_ranks import fewest_replicates
 from ksched.traces.replicates import FEWEST_PERIOD_JOBS
 
 _BUSY = 0.8

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from ksched.common.significance import fewest_replicates
 from ksched.errors import InputError
 from ksched.experiments.policy_names import (
     DEFAULT,
@@ -287,8 +288,6 @@ class _ExperimentWriter:
             yield "  # No job waits, so only the trace itself is replayed. Delete the seed to run its draws too."
             yield f"  seed: [{RECORDED_SEED}]"
         elif self._scarce_resource and self._seeks_verdict and self._study.draws is None:
-            from ksched.report.statistics.signed_ranks import fewest_replicates
-
             seeds = fewest_replicates(max(len(self._primary()), rivals))
             yield "  # The seed draws the order of the pods. Fewer seeds could give no verdict."
             yield f"  seed: {list(range(1, seeds + 1))}"

@@ -33,7 +33,7 @@ from ksched.experiments.recorded_queues import under_recorded_queues
 from ksched.experiments.reuse import apart_from_copies
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
-from ksched.framework import SchedulerConfiguration
+from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.requirements import (
@@ -316,7 +316,7 @@ class _Resolver:
         )
         if "external" in policy.canonical:
             check_cluster(setup, cell.policy.where())
-        if replay["mode"] == "inflate" and options.scheduler.tie_break != "name":
+        if replay["mode"] == "inflate" and options.scheduler.tie_break is TieBreak.RANDOM:
             _warn_of_random_ties(policy, cell.policy.where())
         features, as_written = setup.features(), written.model_dump(mode="json")
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}

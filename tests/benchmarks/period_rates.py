@@ -16,8 +16,9 @@ import numpy as np
 import pandas as pd
 
 import ksched
+from ksched.common.significance import SIGNIFICANT
 from ksched.evaluation.pilot import why_periods_fail
-from ksched.report.analysis.comparison import SIGNIFICANT, pairs_and_estimates
+from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.periods import TESTED_METRICS
 from ksched.report.metrics.registry import all_metrics
 from tests.benchmarks.verdict_rates import REPLAY, Heads, Tails, job_table

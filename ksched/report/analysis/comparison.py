@@ -18,6 +18,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.common.significance import SIGNIFICANT
 from ksched.errors import PluginError
 from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
@@ -63,8 +64,6 @@ from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange
 from ksched.report.statistics.trace_bootstrap import trace_change
 
-SIGNIFICANT = 0.05
-"""Family-wise error rate: a difference counts when its Holm-corrected p is below this."""
 WITHOUT_SPREAD = (statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE)
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"

@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.significance import fewest_replicates
 from ksched.report import statistics
 from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
@@ -17,7 +18,7 @@ from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
 from ksched.report.statistics import samples, trace_bootstrap
 from ksched.report.statistics.samples import Floats
-from ksched.report.statistics.signed_ranks import TypicalChange, fewest_replicates, typical_change
+from ksched.report.statistics.signed_ranks import TypicalChange, typical_change
 
 WINDOWS = "the windows of one replay are not independent"
 OPPOSITE_MEANS = "the means point the other way"

@@ -7,7 +7,8 @@ import math
 
 import pandas as pd
 
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.common.significance import SIGNIFICANT
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import DEMAND, time_unit, with_faults
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure
 from ksched.report.charts.spec import (

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.common.significance import SIGNIFICANT
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import BROKE_A_RULE, DIFFERENT_HANDOVERS, DIFFERENT_RULES
 from ksched.report.page.headlines import cell, headline_columns
 from ksched.report.page.leaders import is_contradicted, whole_row

@@ -6,7 +6,8 @@ import math
 from collections import Counter
 from typing import NamedTuple
 
-from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT, Comparison, change_between
+from ksched.common.significance import SIGNIFICANT
+from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between
 from ksched.report.analysis.estimates import exact_row, typical_row
 from ksched.report.analysis.primary import IDLE
 from ksched.report.page.evidence import Row, evidence, qualified, trade_off

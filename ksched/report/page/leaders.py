@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison, change_between
+from ksched.report.analysis.comparison import Comparison, change_between
 from ksched.report.page.headlines import Column, cell, column_scale
 from ksched.report.page.terms import clause
 from ksched.report.page.validity import rule_conflict

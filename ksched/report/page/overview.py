@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.common import nouns
-from ksched.report.analysis.comparison import SIGNIFICANT, Comparison
+from ksched.common.significance import SIGNIFICANT
+from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions, is_synthetic, seed_variation
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS
 from ksched.report.data.results import SEED_AXIS

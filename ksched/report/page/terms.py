@@ -14,14 +14,14 @@ from enum import Enum
 from typing import Any
 
 from ksched import features
+from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.report import statistics
-from ksched.report.analysis.comparison import INCOMPARABLE, SIGNIFICANT
+from ksched.report.analysis.comparison import INCOMPARABLE
 from ksched.report.analysis.estimates import NO_INTERVAL, OBJECTIONS
 from ksched.report.data.job_classes import OWNERS
 from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import COUNTED, Scale, capitalised, p_text, row_scale
 from ksched.report.statistics import trace_bootstrap
-from ksched.report.statistics.signed_ranks import fewest_replicates
 
 FEW = 0.01
 """Relative differences below this percentage are reported only as being below it."""

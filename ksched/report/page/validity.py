@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import pandas as pd
 
+from ksched.common.significance import fewest_replicates
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
 from ksched.report.analysis.periods import CONGESTED, TESTED_METRICS, UNTESTED_METRIC
@@ -18,7 +19,6 @@ from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.registry import RESOURCE_NAMES, all_metrics
 from ksched.report.page.headlines import is_all_resampled, ordered
 from ksched.report.page.numbers import capitalised, listed, scale
-from ksched.report.statistics.signed_ranks import fewest_replicates
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 
 NEEDS_DRAWS = "windows give no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"

@@ -15,6 +15,7 @@ from functools import lru_cache
 import numpy as np
 import numpy.typing as npt
 
+from ksched.common.significance import fewest_replicates
 from ksched.report.statistics.intervals import CONFIDENCE
 from ksched.report.statistics.samples import Floats, differences, pairs
 
@@ -93,11 +94,6 @@ def _log_ratios(x: Floats, y: Floats, offset: float) -> Floats | None:
     if (smaller + offsets).min() <= 0:
         return None
     return np.asarray(np.log((x + offsets) / (y + offsets)))
-
-
-def fewest_replicates(tests: int = 1, alpha: float = 1 - CONFIDENCE) -> int:
-    """Return the fewest replicates with which one of some Holm-corrected tests can reject."""
-    return math.floor(math.log2(2 * tests / alpha) + 1e-9) + 1
 
 
 def _at_most(changes: Floats, bound: float) -> int:
