@@ -1,6 +1,6 @@
 """Measure how often the periods of one replay give a verdict between equally good policies.
 
-    python -m tests.benchmarks.period_rates [SAMPLES [SAMPLES_WITH_FALLBACK]]
+    python -m tests.benchmarks.period_rates FIRST END [--periods-only]
 
 It needs KTH and Philly under KSCHED_DATA. A sample is 200 to 500 narrow jobs of a stretch of a trace: all of them, or
 only every 2nd to 32nd, which gives a long trace's ratio of run times to periods at a short one's cost. Its nodes are
@@ -64,7 +64,7 @@ def procedure(trace, *, falls_back=True):
         yield row | {"method": "periods, else draws"}
 
 
-def main(samples=400, with_fallback=250):
+def main(samples, *, falls_back):
     kth = job_table(ksched.load_trace("swf:KTH-SP2-1996-2.1-cln"))
     philly = job_table(ksched.load_trace("philly:pollux"), "gpu")
     sources = [
@@ -74,7 +74,7 @@ def main(samples=400, with_fallback=250):
         (philly.query("cpu <= 2 and run <= 86400"), 2),
     ]
     rows = []
-    for sample in range(samples):
+    for sample in samples:
         random = np.random.default_rng(sample)
         log, slots = sources[sample % 4]
         size = int(math.exp(random.uniform(math.log(200), math.log(500))))
@@ -82,7 +82,7 @@ def main(samples=400, with_fallback=250):
         first = random.integers(len(log) - size * step)
         load = random.uniform(0.5, 0.95)
         trace = coin_trace(log[first : first + size * step : step], slots, load, random, by_hour=sample // 4 % 2)
-        rows += procedure(trace, falls_back=sample < with_fallback)
+        rows += procedure(trace, falls_back=falls_back)
         if sample % 10 == 9:
             methods = pd.DataFrame(rows).groupby("method")
             shares = 100 * methods[list(TESTED_METRICS)].mean()
@@ -91,4 +91,4 @@ def main(samples=400, with_fallback=250):
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
-    main(*map(int, sys.argv[1:]))
+    main(range(*map(int, sys.argv[1:3])), falls_back="--periods-only" not in sys.argv)

@@ -21,6 +21,10 @@ def test_a_random_experiment_shows_nothing_false(seed):
     assert first_false_view(seed) is None
 
 
+def test_pods_that_a_job_policy_holds_back_are_current():
+    assert first_false_view(119) is None
+
+
 @pytest.mark.parametrize(
     ("owner", "method", "symptom"), [(PodView, "on_node", "node"), (SchedulerCache, "renew_pod", "conditions")]
 )

@@ -26,7 +26,11 @@ if __name__ == "__main__":
     chosen = [seed for text in sys.argv[1:] for seed in seeds(text)]
     failed = 0
     for seed in chosen:
-        if difference := first_false_view(seed):
+        try:
+            difference = first_false_view(seed)
+        except Exception as error:
+            difference = repr(error)
+        if difference:
             failed += 1
             print(seed, difference, flush=True)
     print(f"{len(chosen)} experiments, {failed} with a false view")

@@ -28,7 +28,7 @@ class JobEvents:
         self._store = level.planner.store
         self._trigger = level.trigger
         self._workers = level.workers
-        self._attempts = level.reports.attempts
+        self._reports = level.reports
         self._offered = level.offered
 
     def add(self, pod: PodView, *others: PodView) -> bool:
@@ -70,6 +70,7 @@ class JobEvents:
             self._trigger.replan()
         elif not node:
             job.pods[uid] = PodView(new)
+            self._reports.version += 1
             if old.spec is not new.spec and old.spec != new.spec:
                 self.touch(job)
             return uid not in job.queued
@@ -114,10 +115,10 @@ class JobEvents:
 
     def _remove_of_job(self, uids: list[str], interrupted: bool, succeeded: bool) -> bool:
         """Remove pods of one job, and return whether that does nothing but free capacity."""
-        if self._planner.leaving or self._attempts:
+        if self._planner.leaving or self._reports.attempts:
             for uid in uids:
                 self._planner.leaving.pop(uid, None)
-                self._attempts.pop(uid, None)
+                self._reports.attempts.pop(uid, None)
         job = self._store.by_pod.get(uids[0])
         if job is None:
             return False

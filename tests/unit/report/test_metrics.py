@@ -100,6 +100,7 @@ EXPECTED = [
     # Of 12 cores one is held for 64 s, two on different nodes for 9 s, and two on one node for 19 s.
     ("allocation weighs by time to the horizon", "allocation_mean", "cpu", 10.0),
     ("allocation at the end", "allocation_final", "memory", 40.0),
+    ("idle at the end", "idle_final", "memory", 60.0),
     ("the peak", "allocation_max", "cpu", 100 / 6),
     ("imbalance over time", "imbalance_mean", "cpu", (64 + 9 + 2 * 19) * 2**0.5 / 12),
     ("imbalance at the end", "imbalance_final", "cpu", 20.0),
