@@ -21,8 +21,9 @@ def test_a_random_experiment_shows_nothing_false(seed):
     assert first_false_view(seed) is None
 
 
-def test_pods_that_a_job_policy_holds_back_are_current():
-    assert first_false_view(119) is None
+@pytest.mark.parametrize("seed", [119, 120], ids=["held back by a job policy", "being deleted"])
+def test_waiting_pods_are_current(seed):
+    assert first_false_view(seed) is None
 
 
 @pytest.mark.parametrize(

@@ -214,8 +214,13 @@ class EventHandlers:
         if not new.spec.node_name:
             if self._scheduler.retries is not None:
                 self._scheduler.retries.pod_updated(new)
-            if self._responsible(new) and not self._cache.is_assumed(new.metadata.uid or ""):
+            uid = new.metadata.uid or ""
+            if self._cache.is_assumed(uid):
+                return
+            if self._responsible(new):
                 self._pending_updated(old, new)
+            elif self._queue.find(uid) is not None:  # it is being deleted, and stays queued until it is gone
+                self._queue.update(PodView(new), self._kernel.now, may_help=False)
         elif not old.spec.node_name:
             self._assigned(new)
         elif affects_table(old, new):
