@@ -26,6 +26,10 @@ def test_waiting_pods_are_current(seed):
     assert first_false_view(seed) is None
 
 
+def test_a_worker_does_not_inherit_the_node_of_its_template():
+    assert first_false_view(202) is None
+
+
 @pytest.mark.parametrize(
     ("owner", "method", "symptom"), [(PodView, "on_node", "node"), (SchedulerCache, "renew_pod", "conditions")]
 )

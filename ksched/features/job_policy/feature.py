@@ -180,7 +180,8 @@ class _Workers:
 
     def create(self, job: Job, count: int) -> None:
         like = job.template
-        spec, workload = like.spec, f"{like.workload}.worker"
+        spec = like.info.spec  # as submitted, without the node that the pod has got since
+        workload = f"{like.workload}.worker"
         if spec.scheduling_group or spec.workload_ref:
             spec = spec.replaced(scheduling_group=None, workload_ref=None)
         labels = {key: like.labels[key] for key in LABELS.values() if key in like.labels}

@@ -21,16 +21,16 @@ class NodeName:
     node_local = True
 
     def signature(self, pod: PodView) -> str | None:
-        return pod.spec.node_name
+        return pod.info.spec.node_name
 
     def events_to_register(self) -> Sequence[EventToRegister]:
         return (EventToRegister(ClusterEvent(NODE, Action.ADD | Action.UPDATE)),)
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> list[Reject] | None:
         """Reject all other nodes as unresolvable."""
-        if not pod.spec.node_name:
+        if not pod.info.spec.node_name:
             return None
-        return [Reject(nodes.names != pod.spec.node_name, REASON, resolvable=False)]
+        return [Reject(nodes.names != pod.info.spec.node_name, REASON, resolvable=False)]
 
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
-        return [f"the pod's spec.nodeName is {pod.spec.node_name}"]
+        return [f"the pod's spec.nodeName is {pod.info.spec.node_name}"]
