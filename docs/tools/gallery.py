@@ -50,7 +50,7 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     for name, cls in plugins.items():
         folders[folder_of(cls)][name] = cls
     own = folders.pop(THE_SCHEDULER)
-    parts = [_INTRODUCTION, *_scores_of_suite_3(), *_scores_of_suite_2()]
+    parts = [_INTRODUCTION, "## Benchmark scores", *_scores_of_suite_4(), *_scores_of_suite_3(), *_scores_of_suite_2()]
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
         header = ["policy", "idea", "source", "claim", "measured in", "lines", "configuration"]
         parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
@@ -65,6 +65,15 @@ def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]
     return "\n\n".join(parts)
 
 
+def _scores_of_suite_4() -> list[str]:
+    suite = load_suite(4)
+    return [
+        "Node scores on the main stage of [suite 4](../guides/benchmark.md#suite-4): the default profile's idle GPUs "
+        "or mean JCT divided by the policy's, so higher is better.",
+        _ranking(_with_ceiling(suite), {name: name for name in ["score", *suite.scored]}),
+    ]
+
+
 def _scores_of_suite_3() -> list[str]:
     main = load_suite(3)
     held_out = load_suite(3, "held-out")
@@ -73,7 +82,6 @@ def _scores_of_suite_3() -> list[str]:
     rows = {name: row | {"held-out": later[name]["score"]} for name, row in _with_ceiling(main).items()}
     scores = [[rows[name][column] for name in main.shipped] for column in ("score", "held-out")]
     return [
-        "## Benchmark scores",
         "Speed-up over the default profile on the main stage of [suite 3](../guides/benchmark.md#suite-3), which "
         "explains the abbreviations; higher is better. A scenario has six workloads, so small differences can be "
         "noise. The last two columns are the speed-ups of the tails over all scenarios.",
