@@ -66,7 +66,7 @@ def test_a_trajectory_places_each_pod_before_the_next() -> None:
 
 def test_a_profile_with_an_unknown_plugin_is_refused() -> None:
     profile = {
-        "plugins": {"score": {"disabled": [{"name": "Absent"}]}},
+        "plugins": {"score": {"enabled": [{"name": "Absent"}]}},
         "pluginConfig": [{"name": "Absent", "args": {}}],
     }
     with pytest.raises(InputError):

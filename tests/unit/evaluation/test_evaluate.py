@@ -134,7 +134,7 @@ def test_a_plugin_list_enables_every_extension_point(fragment, weights):
 def test_a_shipped_plugin_brings_those_it_needs():
     assert Inputs().policy(registry.find("FGD").cls) == {
         "plugins": ["FGD"],
-        "score": {"FGD": 1},
+        "score": {"FGD": 101, "GpuBestFit": 1},
         "filter": ["GpuShare"],
     }
 

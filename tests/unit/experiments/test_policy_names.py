@@ -159,9 +159,9 @@ def test_compare_adds_the_queue_policies_for_the_estimates_of_a_trace(tmp_path, 
     experiment = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])
     assert experiment["trace"]["replay"] == {"estimates": estimates}
     assert list(experiment["axes"]["policy"].items())[3:] == [
-        ("fcfs", {"plugins": ["Fifo", "GpuShare"], "args": {"Fifo": {"headOfLine": True}}}),
-        (backfill, {"plugins": ["Fifo", "Backfill", "GpuShare"]}),
-        (shortest, {"plugins": ["ShortestJobFirst", "GpuShare"]}),
+        ("fcfs", {"plugins": ["Fifo"], "args": {"Fifo": {"headOfLine": True}}}),
+        (backfill, {"plugins": ["Fifo", "Backfill"]}),
+        (shortest, {"plugins": ["ShortestJobFirst"]}),
     ]
 
 

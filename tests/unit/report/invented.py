@@ -43,7 +43,7 @@ def invented(
     tested = [key for key in keys if primary is None or ".".join(key).rstrip(".") in primary]
     known = all_metrics()
     frame = pd.DataFrame(pairs, columns=PAIR_COLUMNS)
-    run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="")
+    run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="", config={}, trace={})
     nothing = pd.DataFrame(columns=["policy"])
     done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
     grid = SimpleNamespace(of=lambda workload: [], continuous=(), resampled={}, baseline=policies[0])
