@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ksched.cluster.apiserver.client import Client
+from ksched.cluster.missing_input import warning_after_decisions
+from ksched.common.plugin_warnings import print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
 from ksched.experiments.given_policy import given_policy
@@ -16,6 +19,8 @@ from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
+from ksched.framework.plugin_watch import PluginWatch
+from ksched.framework.protocols import is_shipped
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
@@ -76,9 +81,29 @@ class Cluster(AssembledCluster):
         self.decisions: list[Decision] = []
         for scheduler in self.schedulers:
             scheduler.on_decision.append(self.decisions.append)
+        self._warned: set[str] = set()
+        self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
+        self._own_plugins = [plugin.cls for plugin in configuration.profiles[0].plugins() if not is_shipped(plugin.cls)]
+        print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
         faults = self.feature(FaultsFeature)
         self.faults = Faults(self, chosen.faults) if faults is None else faults.injector
+
+    def run(self, until_ns: int | None = None) -> None:
+        """Advance virtual time to ``until_ns``, or until nothing is left to happen but housekeeping."""
+        with self._unknown_names:
+            super().run(until_ns)
+
+    def store(self, objects: Sequence[KubeObject], client: Client | None = None) -> None:
+        """Apply objects, and advance time until the api-server has answered for all of them."""
+        for obj in objects:
+            if self._own_plugins and obj.metadata.creation_timestamp and obj.key not in self.objects(type(obj)):
+                self._warn("the api-server replaces creationTimestamp; to make an object younger, apply it later")
+        with self._unknown_names:
+            super().store(objects, client)
+
+    def _warn(self, text: str) -> None:
+        print_new([text], self._warned)
 
     def apply(self, manifests: Manifests) -> None:
         """Create objects, or replace all but the status of existing ones.

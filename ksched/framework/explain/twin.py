@@ -106,7 +106,8 @@ def with_plugin(
 ) -> Profile:
     """Return ``profile`` with ``plugin`` (a class or reference) enabled last at the ``points`` that it implements.
 
-    It takes the place of a plugin of the same name. Weight 0 leaves it out of Score.
+    It takes the place of a plugin of the same name, and of the only one at QueueSort and Place.
+    Weight 0 leaves it out of Score.
     """
     found = registry.of_class(plugin) if isinstance(plugin, type) else registry.find(plugin)
     if "score" in points and points != tuple(POINTS) and not implements(found.cls, "score"):
@@ -116,8 +117,9 @@ def with_plugin(
         for point, entries in profile.points.items()
     }
     for point in points:
-        if implements(found.cls, point) and point not in ("queueSort", "bind"):
-            entries = tuple(e for e in profile.points[point] if e.plugin.name != found.name and point != "place")
+        if implements(found.cls, point):
+            others = () if point in ("queueSort", "place") else profile.points[point]
+            entries = tuple(e for e in others if e.plugin.name != found.name)
             new = () if point == "score" and not weight else (Enabled(found, weight),)
             changed[point] = (*entries, *new)
     return replace(profile, points=changed)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from ksched.errors import InputError
@@ -102,3 +103,41 @@ def test_an_object_that_was_read_back_can_be_applied():
     other = Cluster(1)
     other.apply(changed)
     assert other.until("web is Running").spec.node_name == "n0"
+
+
+class WidestFirst:
+    name = "WidestFirst"
+
+    def queue_sort_key(self, pod, queued_at):
+        return -pod.request("cpu")
+
+
+def test_a_plugin_may_order_the_queue():
+    cluster = Cluster([make_node("closed", unschedulable=True)], plugins=[WidestFirst])
+    cluster.apply([make_pod("narrow", cpu=1), make_pod("wide", cpu=2)])
+    cluster.run(20 * 10**9)
+    cluster.apply(make_node("open", pods=1))
+    assert cluster.until("wide is Running").spec.node_name == "open"
+
+
+class OldNodes:
+    name = "OldNodes"
+
+    def score(self, cycle, pod, nodes):
+        age_s = [cycle.seconds_since(node.metadata.creation_timestamp) for node in nodes.objects]
+        return np.array(age_s) + (nodes.label("typo") == "x")
+
+    def fitler(self, cycle, pod, nodes):
+        return None
+
+
+def test_mistakes_are_warned_of_once_and_a_node_ages_from_its_arrival(capsys):
+    cluster = Cluster([make_node("first")], plugins=[OldNodes])
+    cluster.run(90 * 10**9)
+    late = make_node("late")
+    cluster.apply(late.replaced(metadata=late.metadata.replaced(creation_timestamp="2020-01-01T00:00:00Z")))
+    for name in "abc":
+        cluster.apply(make_pod(name))
+        assert cluster.until(f"{name} is Running").spec.node_name == "first"
+    printed = capsys.readouterr().err.splitlines()
+    assert [sum(word in line for line in printed) for word in ("fitler", '"typo"', "creationTimestamp")] == [1, 1, 1]
