@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from ksched.common.times import DATE_FORMAT
+from ksched.common.times import DATE_FORMAT, EPOCH, virtual_time
 from ksched.sim.kernel import SECOND, Kernel
-
-EPOCH = "2025-01-01T00:00:00Z"
-"""The date of virtual time 0. Any date would do; results never show it."""
 
 _DAY = 86_400
 _MINUTES = [f"T{hour:02}:{minute:02}:" for hour in range(24) for minute in range(60)]
@@ -53,5 +50,4 @@ class Clock:
 
     def parse(self, text: str) -> int:
         """Nanoseconds since the start of a time as :meth:`timestamp` writes it."""
-        moment = datetime.fromisoformat(text)
-        return int((moment - self._epoch).total_seconds()) * SECOND
+        return virtual_time(text, self._epoch)

@@ -9,7 +9,7 @@ from ksched.cluster.apiserver.client import Client
 from ksched.cluster.apiserver.config import ApiServerConfig
 from ksched.cluster.apiserver.load import Load
 from ksched.cluster.apiserver.server import ApiServer
-from ksched.cluster.clock import EPOCH, Clock
+from ksched.cluster.clock import Clock
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.manager import ControllerManager
 from ksched.cluster.etcd.server import Etcd, EtcdConfig
@@ -21,6 +21,7 @@ from ksched.cluster.proxy.config import ProxyConfig
 from ksched.cluster.scheduler.api_port import PortOrClient
 from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
 from ksched.common.options import Options
+from ksched.common.times import EPOCH
 from ksched.errors import InputError
 from ksched.framework import SchedulerConfiguration
 from ksched.framework.kubernetes.version import DEFAULT, VersionName, kubernetes_version

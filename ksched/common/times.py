@@ -8,6 +8,9 @@ from decimal import Decimal
 
 from ksched.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 
+EPOCH = "2025-01-01T00:00:00Z"
+"""The date of virtual time 0. Any date would do; results never show it."""
+_EPOCH = datetime.fromisoformat(EPOCH)
 DATE_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
 _GO_UNITS = {"ns": 1, "ms": MILLISECOND, "s": SECOND, "m": MINUTE, "h": HOUR}
@@ -56,3 +59,8 @@ def format_timestamp(moment: datetime, *, micro: bool = False) -> str:
     """Format a time as RFC 3339, to seconds or microseconds. A time without a zone counts as UTC."""
     text = moment.isoformat(timespec="microseconds" if micro else "seconds")
     return text if moment.utcoffset() else text.removesuffix("+00:00") + "Z"
+
+
+def virtual_time(timestamp: str, epoch: datetime = _EPOCH) -> int:
+    """Convert an object's timestamp to nanoseconds since the start, in whole seconds."""
+    return int((datetime.fromisoformat(timestamp) - epoch).total_seconds()) * SECOND

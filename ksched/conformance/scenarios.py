@@ -20,12 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from ksched.cluster.apiserver.config import ApiServerConfig
-from ksched.cluster.clock import EPOCH
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.lifecycle.namespace import ROOT_CERTIFICATE
 from ksched.cluster.etcd.ops import WatchBatch
 from ksched.cluster.kubelet import KubeletConfig
-from ksched.common.times import format_timestamp
+from ksched.common.times import EPOCH, format_timestamp
 from ksched.conformance.histories import Compared, Histories, Write, compare, histories
 from ksched.conformance.recordings import read_runs
 from ksched.conformance.stand_ins import StandInKubelets, StandInScheduler

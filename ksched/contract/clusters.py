@@ -16,6 +16,7 @@ from zlib import crc32
 
 import numpy as np
 
+from ksched.common.times import EPOCH
 from ksched.objects import Node, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.tables import NodeTable, PodView
@@ -103,13 +104,19 @@ def subset(choose: Chooser, options: Sequence[T], most: int) -> list[T]:
     return [option for position, option in enumerate(options) if position in chosen]
 
 
+def stored_node(name: str, **fields: Any) -> Node:
+    """Build a node with the creation time that every node of a run has."""
+    built = make_node(name, **fields)
+    return built.replaced(metadata=built.metadata.replaced(creation_timestamp=EPOCH))
+
+
 def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
     """Draw a node of random size. ``odd`` allows missing resources and cordons, without it all nodes are usable."""
     labels = {key: choose.pick(LABELS[key]) for key in subset(choose, tuple(LABELS), 3)}
     resources: dict[str, str | int | float] = {}
     if choose.integer(0, 3) == 0:
         resources["example.com/fpga"] = choose.integer(0, 4)
-    return make_node(
+    return stored_node(
         name,
         cpu=choose.pick((1, 4, "3500m", 16, None) if odd else (1, 4, "3500m", 16)),
         memory=choose.pick(("512Mi", "4Gi", "16G", "64Gi", None) if odd else ("512Mi", "4Gi", "16G", "64Gi")),
@@ -126,7 +133,7 @@ def node(choose: Chooser, name: str, *, odd: bool = True) -> Node:
 def complete_node() -> Node:
     """Build a node with every label and resource that some node of these clusters, or nearly any real one, has."""
     labels = dict.fromkeys((*LABELS, *KUBERNETES_LABELS), "a")
-    return make_node("all", gpus=1, labels=labels, resources={"ephemeral-storage": "20Gi", "example.com/fpga": 1})
+    return stored_node("all", gpus=1, labels=labels, resources={"ephemeral-storage": "20Gi", "example.com/fpga": 1})
 
 
 def pod(choose: Chooser, name: str) -> Pod:

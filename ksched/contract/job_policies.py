@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import Any
 
+from ksched.contract.clusters import stored_node
 from ksched.framework import load_configuration
 from ksched.framework.configure.profile import Enabled
 from ksched.framework.configure.registry import PluginClass
@@ -16,7 +17,7 @@ from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import RACK_LABEL
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.tables.factories import make_node, make_pod
+from ksched.tables.factories import make_pod
 from ksched.units import SECOND
 
 _JOBS, _INTERVAL_S, _LIFETIME_S = 14, 50, 425
@@ -30,7 +31,7 @@ def job_decisions(
     points = {**base.profiles[0].points, "jobs": (Enabled(found),)}
     profile = replace(base.profiles[0], points=points, args={found.name: args or {}})
     nodes = [
-        make_node(
+        stored_node(
             f"node-{number}",
             cpu=4,
             resources={GPU_MILLI: 2000},

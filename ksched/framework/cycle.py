@@ -169,7 +169,7 @@ class Cycle:
 
     @property
     def now(self) -> int:
-        """Simulated time in ns."""
+        """Simulated time in ns since the start of the run. For timestamps, use :meth:`seconds_since`."""
         if self.plugin and self.plugin not in self.clock_readers:
             self.clock_readers += (self.plugin,)
         return self.time_ns
@@ -177,6 +177,11 @@ class Cycle:
     @now.setter
     def now(self, time_ns: int) -> None:
         self.time_ns = time_ns
+
+    def seconds_since(self, timestamp: str | None) -> float:
+        """Return the age of a timestamp, such as ``node.metadata.creation_timestamp``. None means the run's start."""
+        then = 0 if timestamp is None else self._other_pods.started(timestamp)
+        return (self.now - then) / SECOND
 
     def branch(self) -> Cycle:
         """Copy the cycle for a what-if. State with a ``clone()`` is cloned; the rest is shared and must not change."""

@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.times import virtual_time
 from ksched.framework.queue import QueuedPod, SchedulingQueue
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
@@ -183,7 +184,7 @@ class OtherPodsView:
     def __init__(self, table: NodeTable) -> None:
         self._table = table
         self.queue: SchedulingQueue | None = None
-        self.started: Callable[[str], int] = lambda text: 0
+        self.started: Callable[[str], int] = virtual_time
         self.head_start_s: Callable[[PodView], float] = lambda pod: 0.0
         """Returns the saved work that a pod begins with, less the overhead of its start."""
         self.not_admitted: Callable[[], list[tuple[str, QueuedPod]]] = list

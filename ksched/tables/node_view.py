@@ -8,7 +8,7 @@ the same again and return the same.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 import numpy as np
 import numpy.typing as npt
@@ -30,7 +30,7 @@ from ksched.tables.node_table import (
     USAGE,
     NodeTable,
 )
-from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind
+from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import HostPort, PodView
 from ksched.tables.unknown_names import note, watched_nodes
 from ksched.tables.volumes import VolumeColumns
@@ -352,15 +352,18 @@ class NodeView:
 
     # -- pods by selector and domain ------------------------------------------------------------------------
 
-    def pods_matching(self, selector: PodSelector) -> Int32Array:
-        """Count the pods on the node that ``selector`` matches, int32[n]."""
-        self.reads |= USAGE | COUNTED | SPECIFIC
-        return readonly(self._table.pods_matching(selector).counts[self._select])
+    def pods_matching(self, selector: PodSelector | Mapping[str, str]) -> Int32Array:
+        """Count the pods on the node that ``selector`` matches, int32[n].
 
-    def pods_per_domain(self, selector: PodSelector, domains: Domains) -> Int64Array:
+        Labels such as ``{"app": "web"}`` match the pods that have them all, in any namespace, also terminating ones.
+        """
+        self.reads |= USAGE | COUNTED | SPECIFIC
+        return readonly(self._table.pods_matching(pod_selector(selector)).counts[self._select])
+
+    def pods_per_domain(self, selector: PodSelector | Mapping[str, str], domains: Domains) -> Int64Array:
         """Count the pods that ``selector`` matches per domain of the whole cluster, int64[domains.size]."""
         self.reads |= ELSEWHERE
-        return readonly(self._table.per_domain(self._table.pods_matching(selector), domains))
+        return readonly(self._table.per_domain(self._table.pods_matching(pod_selector(selector)), domains))
 
     @property
     def any_terms(self) -> bool:

@@ -65,6 +65,15 @@ class PodSelector:
         return self._hash
 
 
+def pod_selector(given: PodSelector | Mapping[str, str]) -> PodSelector:
+    """Return a selector as it is, or that of all pods with some labels."""
+    if isinstance(given, PodSelector):
+        return given
+    if not isinstance(given, Mapping):
+        raise TypeError(f'a selector is a mapping of labels, such as {{"app": "web"}}, but it is {given!r}')
+    return PodSelector([LabelSelectorMatcher(given)], None, terminating=True)
+
+
 class TermKind(IntEnum):
     """The kind of a placed pod's affinity term."""
 

@@ -18,11 +18,12 @@ from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle
 from ksched.cluster.apiserver.admission.resource_quota import check_quotas
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.registry import Names
-from ksched.cluster.clock import EPOCH, Clock
+from ksched.cluster.clock import Clock
 from ksched.cluster.controllers.lifecycle.disruption import desired_healthy
 from ksched.cluster.controllers.storage.claims import ephemeral_claim
 from ksched.cluster.controllers.storage.persistentvolume import best_volume
 from ksched.cluster.quota import total_usage
+from ksched.common.times import EPOCH
 from ksched.errors import nearest
 from ksched.inspection.manifests.missing import find_namespace
 from ksched.inspection.manifests.objects import Manifests
