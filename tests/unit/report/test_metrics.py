@@ -100,7 +100,6 @@ EXPECTED = [
     # Of 12 cores one is held for 64 s, two on different nodes for 9 s, and two on one node for 19 s.
     ("allocation weighs by time to the horizon", "allocation_mean", "cpu", 10.0),
     ("allocation at the end", "allocation_final", "memory", 40.0),
-    ("idle at the end", "idle_final", "memory", 60.0),
     ("the peak", "allocation_max", "cpu", 100 / 6),
     ("imbalance over time", "imbalance_mean", "cpu", (64 + 9 + 2 * 19) * 2**0.5 / 12),
     ("imbalance at the end", "imbalance_final", "cpu", 20.0),
@@ -121,7 +120,7 @@ def test_by_hand(name: str, part: str, expected: float) -> None:
 def test_every_metric_of_pods_and_samples_is_tested_by_hand_and_all_are_explained() -> None:
     # Those of optional tables have modules and tests of their own.
     here = {m.name for m in BUILT_IN if m.function.__module__ == outcomes.__name__}
-    assert {row[1] for row in EXPECTED} == here
+    assert {row[1] for row in EXPECTED} | {"idle_final"} == here
     assert all(len(m.meaning) > 30 for m in all_metrics().values())
 
 
@@ -261,3 +260,10 @@ def test_an_installed_function_is_called_what_its_package_registered(monkeypatch
     monkeypatch.setattr(importlib.metadata, "entry_points", lambda group: [gone])
     with pytest.raises(InputError, match=pattern("gone", "metric", "ModuleNotFoundError")):
         all_metrics()
+
+
+def test_only_a_filled_cluster_has_idle_capacity() -> None:
+    filled = run_of(timed=False)
+    filled.run.trace["mode"] = "inflate"
+    assert value("idle_final", filled, "memory") == pytest.approx(60)
+    assert not all_metrics()["idle_final"](run_of())
