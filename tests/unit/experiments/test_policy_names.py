@@ -142,7 +142,6 @@ def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
     policies = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])["axes"]["policy"]
     assert len(policies) == 6
     for name, keys in policies.items():
-        keys["plugins"].remove("GpuShare")
         assert effective(Inputs().policy(name)) == effective(keys), name
         assert given_policy(name).load().effective() == effective(keys), name
 
