@@ -46,13 +46,20 @@ class TwoPerNode:
         return np.array([counts[name] < 2 for name in nodes.names])
 
 
+class TwoWithLabel:
+    name = "TwoWithLabel"
+    node_local = True
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.pods_matching({"ksched.dev/queue": "q"}) < 2
+
+
 @pytest.mark.parametrize("full_model", [False, True])
-def test_pods_of_one_instant_name_their_nodes(full_model):
-    jobs = [{"submit": 0, "run": 100, "cpu": 1, "mem_gb": 1}] * 6
+@pytest.mark.parametrize("cap", [TwoPerNode, TwoWithLabel])
+def test_pods_of_one_instant_count_on_their_nodes(cap, full_model):
+    jobs = [{"submit": 0, "run": 100, "cpu": 1, "mem_gb": 1, "queue": "q"}] * 6
     nodes = [{"name": "n", "cpu": 64, "mem_gb": 64}]
-    result = ksched.evaluate(
-        [TwoPerNode], jobs, nodes=nodes, cluster={"full_model": full_model}, jobs=1, progress=False
-    )
+    result = ksched.evaluate([cap], jobs, nodes=nodes, cluster={"full_model": full_model}, jobs=1, progress=False)
     assert sorted(result.table("jobs")["wait_s"]) == [0, 0, 100, 100, 200, 200]
 
 
