@@ -153,7 +153,7 @@ def _against_rival(comparison: Comparison, policy: str, workload: str, column: C
 
     size = change(own | typical_row(estimate))
     if workload in comparison.continuous:
-        size = f"{overall}, and {size} in a typical period"
+        size = f"{overall} overall, and {size} in a typical period"
     # The test is corrected for every choice that was made by the results: of the rival, or of both policies.
     choices = len(rivals) if policy in studied else math.comb(len(losses), 2)
     is_significant = estimate.p * choices < SIGNIFICANT

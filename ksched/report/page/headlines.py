@@ -29,7 +29,9 @@ class Column:
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
-UNEQUAL_WORK_LEGEND = f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, or the rules differ"
+UNEQUAL_WORK_LEGEND = (
+    f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, or did not keep the same rules"
+)
 HEADLINES = 6
 """The number of headline metrics shown at a glance."""
 

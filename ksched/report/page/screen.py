@@ -32,13 +32,13 @@ from ksched.report.page.headlines import (
     rows_of,
     separating_column,
 )
-from ksched.report.page.numbers import has_typical
+from ksched.report.page.numbers import has_typical, listed
 from ksched.report.page.overview import workload_title
 from ksched.report.page.record_check import mismatch_sentence, record_sentences
 from ksched.report.page.sections.explanation import bounds_of, explanation, gap_closed
 from ksched.report.page.tables import metric_cell
 from ksched.report.page.terminal import STYLES
-from ksched.report.page.terms import VERDICT_NAMES, replicate_counts
+from ksched.report.page.terms import VERDICT_NAMES, Significance, caveat, replicate_counts, significance
 
 MOST_LINES = 26
 """With the lines about the runs and the report's path, the command prints at most 30."""
@@ -68,6 +68,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         short = dump_warnings.short_texts(comparison)
         warnings, notes = validity.warnings(comparison, with_notes=False, short=short), []
     warnings = not_printed(warnings)
+    notes = [*_objections(comparison, " ".join(sentences)), *notes]
     is_typical = any(map(has_typical, comparison.frame.to_dict("records")))
     header = ["", "value", f"{change_name(comparison)} [95% CI]" if is_typical else "change"]
     header += ["wins/ties/losses"] if comparison.frame["n"].max() > 1 and not is_all_resampled(comparison) else [""]
@@ -109,6 +110,21 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
                 break
             shown = more
     return screen(*shown)
+
+
+def _objections(comparison: Comparison, finding: str) -> Iterator[str]:
+    """Say why significant changes of the main metric have no verdict, unless the ``finding`` does."""
+    names_by_reason: dict[str, list[str]] = {}
+    column = separating_column(comparison)
+    for workload in comparison.workloads:
+        where = f" on {workload_title(comparison, workload)}" if len(comparison.workloads) > 1 else ""
+        for policy in comparison.policies[1:]:
+            row = cell(comparison, policy, workload, column)
+            if row and significance(row) is Significance.CONTRADICTED:
+                names_by_reason.setdefault(caveat(row), []).append(f"{policy}{where}")
+    for reason, names in names_by_reason.items():
+        if reason not in finding:
+            yield f"{listed(names)}: {reason}."
 
 
 def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:

@@ -3,6 +3,7 @@
 import numpy as np
 import pandas as pd
 import pytest
+from rich.console import Console
 from scipy import stats
 
 import ksched
@@ -10,6 +11,7 @@ from ksched.errors import InputError
 from ksched.report.analysis.estimates import OPPOSITE_REPLAY
 from ksched.report.analysis.periods import CONGESTED, UNTESTED_METRIC, period_waits
 from ksched.report.data.results import RunTables
+from ksched.report.page.screen import one_screen
 from ksched.report.page.summary import finding
 from tests.benchmarks.period_rates import coin_trace, procedure
 
@@ -57,6 +59,13 @@ def test_no_verdict_contradicts_the_whole_replay():
     row = row_of(evaluate(pairs([(300, 600), *[(10, 1)] * 11])))
     assert row["p_typical"] < 0.05 and row["typical"] < 0 < row["diff"]
     assert (row["verdict"], row["note"]) == ("undecided", OPPOSITE_REPLAY)
+
+
+def test_the_screen_says_why_a_rival_has_no_verdict(capsys):
+    policies = {"oldest": "Fifo", "mine": {}, "newest": Newest}
+    comparison = evaluate(pairs([(300, 600), *[(10, 1)] * 11]), policies, focus=["mine"])
+    Console(width=200).print(one_screen(comparison, 200))
+    assert f"newest: no verdict, because {OPPOSITE_REPLAY}" in capsys.readouterr().out
 
 
 def test_a_backlog_that_outlasts_the_periods_gives_no_verdict():
