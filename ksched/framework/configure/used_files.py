@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -23,7 +24,8 @@ ABSENT = "absent"
 IN_MEMORY = "in memory"
 """The digest of something that no file describes. A run that has used it is never reused."""
 FileState = tuple[int, ...]
-_SYSTEM_FOLDERS = ("/proc/", "/sys/", "/dev/")
+_SYSTEM_FILE = re.compile(r"/(proc|sys|dev(?!/shm/))/")
+"""Devices and the kernel's own files. /dev/shm is an ordinary folder in memory."""
 _OWN_FOLDERS = tuple(
     os.path.dirname(spec.origin) + os.sep
     for spec in map(find_spec, ("ksched", "ksched_plugins"))
@@ -177,6 +179,6 @@ def _note_opened(opened: dict[str, bool], file: str | bytes | int, mode: object,
         return
     path = os.fsdecode(file)
     is_import = sys._getframe(2).f_code.co_filename.startswith(("<frozen importlib", "<frozen zipimport"))
-    if not (is_import or is_installed(path) or path.startswith(_SYSTEM_FOLDERS + _OWN_FOLDERS)):
+    if not (is_import or is_installed(path) or path.startswith(_OWN_FOLDERS) or _SYSTEM_FILE.match(path)):
         is_read = not flags & (os.O_WRONLY | os.O_CREAT)
         opened[path] = is_read and opened.get(path, True)
