@@ -23,6 +23,8 @@ from ksched.traces.trace import column
 from tests.unit.traces.mirror import PHILLY_JOBS, PHILLY_MACHINES, pin_invented_philly, serving
 
 HASHES = {
+    "philly-large": "6d802b7cd696603166505616e62c2e18045b9a972f9e8b30b2c8205a104960ea",
+    "kth-year": "2d3a9a485e850346229da453933b283f49b8d2cb6f7ff3c8eece01c077de2dd8",
     "philly-busy": "bb5abf1c5b76098ecc438b4c437184e744d53d17731f65be2b9ba0762dcc15f6",
     "kth-busy": "89620852af7f1421c4e9fb583d4995d5fa5706aef208ee9ece5b3afaa1237d13",
     "openb-busy": "cdb5aa28d7b004ca107dab6be8699b1ed6e3cd08d31944e50c89c2c9f3f9108a",
