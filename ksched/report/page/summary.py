@@ -114,9 +114,10 @@ def main_finding(comparison: Comparison) -> str:
     """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
     focus = "" if rule_conflict(comparison) else focus_finding(comparison)
     is_unfair = any(_broke_a_rule(comparison, comparison.policies, workload) for workload in comparison.workloads)
-    for module in () if comparison.declared or is_unfair else features.modules("report"):
-        if hasattr(module, "finding") and (own := module.finding(comparison)):
-            return f"{focus} {own}".strip()
+    if not (comparison.declared or is_unfair):
+        for module in features.modules("report"):
+            if hasattr(module, "finding") and (own := module.finding(comparison)):
+                return f"{focus} {own}".strip()
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
     limits = [scope(comparison)] if len(comparison.frame) else []
     best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []

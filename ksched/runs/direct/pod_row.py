@@ -168,7 +168,9 @@ class PodRow(PodView):
     @pod.setter
     def pod(self, pod: Pod) -> None:
         view = PodView(pod)
-        self._pod, self.plain_annotations, self.node_name = pod, view.plain_annotations, view.node_name
+        self._pod = pod
+        self.plain_annotations = view.plain_annotations
+        self.node_name = view.node_name
         self.nominated_node, self.terminating, self.is_leaving = view.nominated_node, view.terminating, view.is_leaving
 
     def count_as_reported(self) -> None:
