@@ -11,7 +11,7 @@ import typer
 from markup import markdown_table, plain_docstring
 from typer.models import ArgumentInfo, OptionInfo
 
-from ksched.cli.app import app
+from ksched.cli.app import COMMANDS_BY_TASK, app
 
 _VALUES = {Path: "PATH", int: "N", float: "NUMBER", str: "TEXT", bool: ""}
 
@@ -19,6 +19,8 @@ _VALUES = {Path: "PATH", int: "N", float: "NUMBER", str: "TEXT", bool: ""}
 def command_line() -> str:
     """The page."""
     parts = ["# Command line", app.info.help, "Every command has `--help`; `ksched --version` names the version."]
+    tasks = [(task, ", ".join(f"`{name}`" for name in names)) for task, names in COMMANDS_BY_TASK.items()]
+    parts.append(markdown_table(["task", "commands"], tasks))
     for name, function in _commands(app, "ksched"):
         parts += [f"## `{name}`", f"```text\n{_usage(name, function)}\n```", plain_docstring(function.__doc__ or "")]
         rows = [row for _, row in _parameters(function)]

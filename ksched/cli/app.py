@@ -31,13 +31,30 @@ from ksched.cli import (
 from ksched.common.plugin_warnings import printing_once
 from ksched.errors import PluginWarning
 
+COMMANDS_BY_TASK = {
+    "Evaluate a policy": ("init", "compare", "benchmark", "tune", "run", "report"),
+    "Prepare policies and traces": ("plugins", "profile", "traces"),
+    "Inspect results": ("results", "explain", "diff", "life"),
+    "Work with a real cluster": ("snapshot", "record", "capacity", "scheduler", "extender"),
+    "Explore the Kubernetes model": ("play", "serve", "conformance"),
+}
+"""The sections of ``ksched --help``."""
 
-class _WholeSummaries(TyperGroup):
-    """Lists each command with the first paragraph of its help, wrapped instead of cut off."""
+
+class _TaskGroups(TyperGroup):
+    """Lists the commands by task, each with the first paragraph of its help, wrapped instead of cut off."""
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
         _set_summaries(self)
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        """Write one section per task. The types of the arguments differ between versions of typer."""
+        width = max(map(len, self.commands))
+        for task, names in COMMANDS_BY_TASK.items():
+            rows = [(name.ljust(width), self.commands[name].short_help) for name in names]
+            with formatter.section(task):
+                formatter.write_dl(rows)
 
 
 def _set_summaries(group: TyperGroup) -> None:
@@ -48,7 +65,7 @@ def _set_summaries(group: TyperGroup) -> None:
 
 
 app = typer.Typer(
-    cls=_WholeSummaries,
+    cls=_TaskGroups,
     name="ksched",
     help="Scheduler research for Kubernetes: write a policy, replay a trace, compare.",
     no_args_is_help=True,

@@ -1,5 +1,7 @@
 """The help of every command is readable in 80 columns."""
 
+import re
+
 import pytest
 import typer
 from typer.testing import CliRunner
@@ -24,3 +26,11 @@ def test_no_description_or_default_is_cut_off():
                 texts += [text for text in (parameter.help, parameter.show_default) if isinstance(text, str)]
         for text in texts:
             assert "".join(text.split()) in "".join(output.split()), path
+
+
+def test_every_command_is_listed_once_and_research_comes_first():
+    output = CliRunner().invoke(app, ["--help"], env={"COLUMNS": "80"}).output
+    sections = [re.findall(r"^  (\w+) ", section, re.MULTILINE) for section in output.split("\n\n")[3:]]
+    assert sorted(name for section in sections for name in section) == sorted(typer.main.get_command(app).commands)
+    assert {"compare", "benchmark", "report"} <= set(sections[0])
+    assert "serve" not in sections[0]
