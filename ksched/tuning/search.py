@@ -12,6 +12,7 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import Any
 
 import optuna
@@ -104,9 +105,14 @@ class Search:
 
     def _rounded(self, name: str, value: Any) -> Any:
         argument = self._keys.arguments[name]
-        if not isinstance(value, float) or argument.choices or argument.step is not None:
+        if not isinstance(value, float) or argument.choices:
             return value
         assert argument.low is not None and argument.high is not None
+        if argument.step is not None:
+            # In binary arithmetic, 0.7 + 2 * 0.05 is 0.7999999999999999.
+            steps = round((value - argument.low) / argument.step)
+            on_grid = float(Decimal(str(argument.low)) + steps * Decimal(str(argument.step)))
+            return on_grid if abs(on_grid - value) < 1e-6 * argument.step else value  # `start` may be between steps
         return min(max(float(f"{value:.{_DIGITS}g}"), argument.low), argument.high)
 
 

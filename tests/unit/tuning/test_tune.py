@@ -15,7 +15,10 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments.expand import expand
 from ksched.experiments.file import load_experiment, plain_keys, rewritten
+from ksched.experiments.tune_keys import TuneKeys
+from ksched.report import all_metrics
 from ksched.tuning.candidates import with_candidates
+from ksched.tuning.search import Search, Trial
 from tests.unit.experiments.small import GIB, S, make_trace
 
 # Spread out, the small pods leave no room for the large ones; packed they do.
@@ -201,3 +204,21 @@ def test_an_edited_value_does_not_get_its_former_text(tmp_path: Path) -> None:
     keys = plain_keys(original) | {"trace": {"path": "t", "edit": {"load": 3.0, "to": 1.5}}}
     document = rewritten(original, keys, "with another load").document
     assert [document.written(("trace", "edit", key)) for key in ("load", "to")] == ["3.0", "1.50"]
+
+
+@pytest.mark.filterwarnings("ignore:Fixed parameter")
+@pytest.mark.parametrize(
+    ("space", "allowed"),
+    [
+        ({"from": 0.7, "to": 0.9, "step": 0.05}, {0.7, 0.75, 0.8, 0.85, 0.9}),
+        ({"from": -0.3, "to": 0.1, "step": 0.1, "start": 0.025}, {-0.3, -0.2, -0.1, 0.0, 0.025, 0.1}),
+    ],
+)
+def test_steps_are_exact_decimals(space, allowed):
+    keys = TuneKeys.model_validate(TUNE | {"arguments": {"x": space}})
+    search = Search(keys, [all_metrics()["job_wait_mean"]], trials=10)
+    list(search.run(lambda batch: [Trial(number, values, (0.0,)) for number, values in batch]))
+    tried = [trial.values["x"] for trial in search.trials]
+    assert tried[0] == space.get("start", space["from"])
+    assert len(set(tried)) > 2
+    assert set(tried) <= allowed
