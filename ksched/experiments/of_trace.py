@@ -138,7 +138,9 @@ class _ExperimentWriter:
         is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
         self._has_queue_policies = self._seeks_verdict and is_batch
         has_requests = valid(trace.workloads, "requested_runtime_us").all()
-        implied = implied_estimates((*study.policies, *study.rivals), "--policy")
+        implied = implied_estimates(study.policies, "--policy")
+        if study.rivals:  # the policies are valid by themselves, so an error now is due to a rival
+            implied = implied_estimates((*study.policies, *study.rivals), "--rival")
         self._estimates = implied or ("requested" if has_requests else "run-time")
 
     def lines(self, name: str, source: dict[str, Any]) -> Iterator[str]:
@@ -192,7 +194,8 @@ class _ExperimentWriter:
 
     def _preemption_lines(self) -> Iterator[str]:
         study = self._study
-        may_suspend = any("jobs" in extension_points(text, "--policy") for text in (*study.policies, *study.rivals))
+        flags = dict.fromkeys(study.policies, "--policy") | dict.fromkeys(study.rivals, "--rival")
+        may_suspend = any("jobs" in extension_points(text, flag) for text, flag in flags.items())
         if not (may_suspend and self._is_timed):
             return
         if not self._queues:

@@ -79,6 +79,7 @@ def _of_phases(statistic: str) -> Metric:
         f"startup_phase_{statistic}", f"Start-up phase, {statistic}", "s", "lower", function, common="t_running_us",
         meaning=f"{word} of the seconds that pods which ran spent in the queue, being scheduled, being bound, with "
         "their images being pulled, and being started.",
+        parts=tuple(name.removesuffix("_us") for name in PHASES),
     )  # fmt: skip
 
 

@@ -17,11 +17,13 @@ from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time
 
+_RESOURCES = ("cpu", "memory")
 
-@metric("used", title="Really used", unit="%", better="none")
+
+@metric("used", title="Really used", unit="%", better="none", parts=_RESOURCES)
 def used(run: RunTables) -> Mapping[str, float]:
     """Time-averaged CPU and memory usage as a share of cluster capacity. Requires `usage`."""
-    found = {part: _time_mean(run, f"used_{part}") for part in ("cpu", "memory")}
+    found = {part: _time_mean(run, f"used_{part}") for part in _RESOURCES}
     return {part: value for part, value in found.items() if not math.isnan(value)}
 
 

@@ -87,12 +87,7 @@ def named_primary(
         metric, part = find_name(name, known, where=where)
         if metric not in parts:  # it failed on some run, which is reported in its place
             continue
-        if part and part not in parts[metric]:
-            raise InputError(
-                f"the metric {metric!r} has no part {part!r} here",
-                where=where,
-                hint=f"its parts: {', '.join(parts[metric]) or 'none'}",
-            )
+        _check_part(metric, part, parts[metric], where)
         family += [(metric, one) for one in ([part] if part else parts[metric])]
     return list(dict.fromkeys(family))
 
@@ -104,10 +99,19 @@ def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
     spoken = spellings(known)
     for name, dot, part in ((text, "", ""), text.partition(".")):
         if plain_name(name) in spoken and (part or not dot):
-            return spoken[plain_name(name)], part.strip()
+            metric = spoken[plain_name(name)]
+            _check_part(metric, part.strip(), known[metric].parts, where)
+            return metric, part.strip()
     guess = nearest(plain_name(text), spoken)
     hint = f"did you mean {spoken[guess]!r}?" if guess else f"metrics: {', '.join(known)}"
     raise InputError(f"there is no metric {text!r}", where=where, hint=hint)
+
+
+def _check_part(metric: str, part: str, parts: Sequence[str] | None, where: str) -> None:
+    """Refuse a part that the metric lacks. ``parts`` is None while only a run can tell."""
+    if part and parts is not None and part not in parts:
+        hint = f"its parts: {', '.join(parts)}" if any(parts) else f"write {metric!r} without a part"
+        raise InputError(f"the metric {metric!r} has no part {part!r} here", where=where, hint=hint)
 
 
 def spellings(known: Mapping[str, Metric]) -> dict[str, str]:

@@ -154,6 +154,7 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
         f"{title} by {by}, {statistic}" if by else f"{title}, {statistic}",
         unit, "lower", function, common=common, whole_jobs=common is not None,
         meaning=f"{REDUCED[statistic][0]} of the {meaning}{whom}.",
+        parts={"": (), "class": tuple(CLASSES)}.get(by),
     )  # fmt: skip
 
 
@@ -167,7 +168,7 @@ def _share(by: str) -> Metric:
     )  # fmt: skip
 
 
-@metric("jain_index", title="Jain's index", unit="", better="higher")
+@metric("jain_index", title="Jain's index", unit="", better="higher", parts=tuple(OWNERS))
 def jain_index(run: RunTables) -> Mapping[str, float]:
     """Jain's fairness index over users, tenants or queues: 1 if all were served equally, 1/n if only one was. Service
     is the share of their pods' lifetime spent on a node, weighted by dominant share."""

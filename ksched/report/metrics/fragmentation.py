@@ -54,7 +54,7 @@ def _idle_gpu(run: RunTables) -> tuple[pd.Series[float], float] | None:
     return run.fragmentation.iloc[-1][list(BUCKETS)].astype("float64"), 1000 * float(run.nodes["gpu_count"].sum())
 
 
-@metric("idle_gpu_final", title="Idle GPU, final", unit="%")
+@metric("idle_gpu_final", title="Idle GPU, final", unit="%", parts=tuple(BUCKETS))
 def idle_gpu_final(run: RunTables) -> Mapping[str, float]:
     """Idle share of GPU capacity at the end, by the reason that typical pods cannot use it: too little GPU, CPU or
     both, wrong model, or no GPU request. q3_satisfied is usable."""

@@ -47,7 +47,7 @@ JOB_COUNTS = (
 )  # fmt: skip
 
 
-@metric("goodput", title="Goodput", unit="%", better="higher")
+@metric("goodput", title="Goodput", unit="%", better="higher", parts=_WORK_RESOURCES)
 def goodput(run: RunTables) -> Mapping[str, float]:
     """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run."""
     if not run.run.pending_time_meaningful or not run.duration_us:
@@ -68,7 +68,7 @@ def _useful_work(run: RunTables, resource: str) -> float:
     return float(f"{(share * pods['useful_s'] * pods[REQUEST[resource]]).sum() / 1000:.12g}")
 
 
-@metric("wasted_work", title="Wasted work", unit="h", better="lower")
+@metric("wasted_work", title="Wasted work", unit="h", better="lower", parts=_WORK_RESOURCES)
 def wasted_work(run: RunTables) -> Mapping[str, float]:
     """CPU-hours and GPU-hours spent on lost replicas, on work that had to be repeated, and on restart overhead."""
     if not run.run.pending_time_meaningful:

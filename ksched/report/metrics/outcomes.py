@@ -17,9 +17,10 @@ from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
-from ksched.report.metrics.registry import REDUCED, Better, Metric, metric
+from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Metric, metric
 
 SECOND_US = 1_000_000
+_RESOURCES = tuple(RESOURCE_NAMES)
 
 # --- pods ---------------------------------------------------------------------------------------------------------
 
@@ -245,10 +246,10 @@ def _of_states(name: str, statistic: str) -> Metric:
     meaning = f"{when} {meaning}."
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
-    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning)
+    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=_RESOURCES)
 
 
-@metric("idle_final", title="Idle capacity, final", unit="%", better="lower")
+@metric("idle_final", title="Idle capacity, final", unit="%", better="lower", parts=_RESOURCES)
 def idle_final(run: RunTables) -> Mapping[str, float]:
     """Share of the cluster's capacity that no pod has requested at the end; defined only for `inflate` replays."""
     if run.run.trace.get("mode") != "inflate" or not len(run.samples):

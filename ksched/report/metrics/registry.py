@@ -56,7 +56,7 @@ class Metric:
     time column of ``pods``: two policies are then compared on the replicas that have that time under both, since means
     over different sets are not comparable. With ``whole_jobs`` they are compared on the jobs whose every replica has
     it, and ``common`` may also be a column that only ``jobs`` has. ``meaning`` is the function's docstring as one
-    paragraph.
+    paragraph. ``parts`` lists all parts that the function can return, if they are known before a run.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -73,6 +73,7 @@ class Metric:
     common: str | None = None
     whole_jobs: bool = False
     meaning: str = ""
+    parts: tuple[str, ...] | None = None
 
     def __post_init__(self) -> None:
         if self.better not in BETTER:
@@ -119,6 +120,7 @@ def metric(
     parts_default: float = math.nan,
     common: str | None = None,
     whole_jobs: bool = False,
+    parts: tuple[str, ...] | None = None,
 ) -> Callable[[Function], Metric]:
     """Declare a function of one run's tables as a :class:`Metric`, without registering it globally.
 
@@ -130,6 +132,7 @@ def metric(
         parts_default: The value of a part that the function does not return for a run.
         common: A time column of ``pods``. Two policies are compared on the replicas that have it under both.
         whole_jobs: Whether to compare only jobs whose every replica has that time.
+        parts: All parts that the function can return. A request for another one is then refused before any run.
 
     Returns:
         A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
@@ -146,7 +149,7 @@ def metric(
     """
 
     def decorate(function: Function) -> Metric:
-        return Metric(name, title, unit, better, function, parts_default, common, whole_jobs)
+        return Metric(name, title, unit, better, function, parts_default, common, whole_jobs, parts=parts)
 
     return decorate
 
@@ -173,6 +176,7 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for module in features.modules("report"):
         for one in module.METRICS:
             _add(found, one, module.__name__)
+    found = {name: _with_known_parts(shipped) for name, shipped in found.items()}
     installed = sorted(importlib.metadata.entry_points(group=ENTRY_POINT_GROUP), key=lambda e: (e.name, e.value))
     for entry in installed:
         location = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
@@ -183,6 +187,13 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for given in extra:
         _add(found, _of(given, "metrics"), "metrics")
     return found
+
+
+def _with_known_parts(shipped: Metric) -> Metric:
+    """Mark a shipped metric that is one number. Its annotation is checked by mypy, unlike that of a user's metric."""
+    if shipped.function.__annotations__.get("return") == "float":
+        return replace(shipped, parts=())
+    return shipped
 
 
 def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
