@@ -102,6 +102,8 @@ nav:
       - api/reports.md
       - api/testing.md
       - api/plugin-contract.md
+      - api/components.md
+      - reference/earlier-names.md
   - Reference:
       - reference/commands.md
       - reference/public-api.md

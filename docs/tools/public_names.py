@@ -1,12 +1,11 @@
 """Find the public Python names of a source tree.
 
-A name is public if the manual names it, a documented package exports it, a shipped experiment imports it, or
-``public_names.txt`` lists it.
+A name is public if the manual names it, or if it is a shipped plugin. So is a package's export of the same object, if a
+release listed it. Imports by shipped plugins and experiments make nothing public.
 """
 
 from __future__ import annotations
 
-import ast
 import json
 import re
 from collections.abc import Iterable, Iterator
@@ -20,17 +19,16 @@ from types import ModuleType
 Name = tuple[str, str]
 """A module and a name in it."""
 
-PAGE = "public-api.md"
-LIST = "docs/tools/public_names.txt"
+_LISTS = ("public-api.md", "earlier-names.md")
 _PACKAGE = r"ksched(?:_plugins)?"
 _IMPORT = re.compile(rf"^\s*from ({_PACKAGE}[\w.]*) import (\([^)]*\)|[\w, ]+)", re.MULTILINE)
 _DOTTED = re.compile(rf"(?<![\w./-]){_PACKAGE}(?:\.\w+)+(?::\w+)?")
 
 
 def manual(root: Path) -> str:
-    """Return the text of the manual, its notebooks and the experiments' descriptions."""
-    patterns = ("README.md", "docs/**/*.md", "experiments/**/*.md", "experiments/**/*.yaml")
-    paths = {path for pattern in patterns for path in root.glob(pattern) if path.name != PAGE}
+    """Return the text of the manual and its notebooks."""
+    patterns = ("README.md", "docs/**/*.md")
+    paths = {path for pattern in patterns for path in root.glob(pattern) if path.name not in _LISTS}
     for outline in root.glob("docs/tools/api/*.md.in"):  # a name is not public because a docstring mentions it
         paths.discard(root / "docs" / "api" / outline.stem)
         paths.add(outline)
@@ -52,15 +50,23 @@ def public_names(root: Path) -> set[Name]:
     text = manual(root)
     named = {*_imported(text), *map(_resolve, set(_DOTTED.findall(text)))}
     packages = [found for module, name in named for found in _packages(module, name)]
+    named = {(module, name) for module, name in named if name}
+    described = [value for value in map(value_of, named) if callable(value)]
     exported = {(package.__name__, name) for package in packages for name in getattr(package, "__all__", ())}
-    imported = {name for path in root.glob("experiments/**/*.py") for name in _imports(path.read_text("utf-8"))}
-    installed = {
-        (point.module, point.attr)
-        for group in ("plugins", "strategies")
-        for point in entry_points(group=f"ksched.{group}")
-    }
-    found = named | exported | imported | installed | _read_names(root.glob(LIST))
-    return {(module, name) for module, name in found if name and re.match(rf"{_PACKAGE}\b", module)}
+    aliases = {name for name in exported & released_names(root) if value_of(name) in [*described, *packages]}
+    return named | aliases | set(plugin_classes())
+
+
+def plugin_classes() -> dict[Name, str]:
+    """Map the class of each shipped plugin and descheduler strategy to its name in a profile."""
+    points = [*entry_points(group="ksched.plugins"), *entry_points(group="ksched.strategies")]
+    return {(point.module, point.attr): point.name for point in points if re.match(rf"{_PACKAGE}\b", point.module)}
+
+
+def value_of(name: Name) -> object:
+    """Import a name, which may be that of a submodule."""
+    module, attribute = name
+    return getattr(__import__(module, fromlist=[attribute]), attribute)
 
 
 def by_module(names: Iterable[Name]) -> Iterator[tuple[str, list[str]]]:
@@ -69,13 +75,9 @@ def by_module(names: Iterable[Name]) -> Iterator[tuple[str, list[str]]]:
 
 
 def released_names(root: Path) -> set[Name]:
-    """Read the names that the releases offered."""
-    return _read_names(root.glob("tests/released/*/imports.txt"))
-
-
-def _read_names(files: Iterable[Path]) -> set[Name]:
-    """Read lines of the form ``module: name, name``."""
-    lines = (line for path in files for line in path.read_text("utf-8").splitlines() if not line.startswith("#"))
+    """Read the names that the releases offered, from lines of the form ``module: name, name``."""
+    files = root.glob("tests/released/*/imports.txt")
+    lines = (line for path in files for line in path.read_text("utf-8").splitlines())
     return {
         (module, name) for module, _, names in (line.partition(": ") for line in lines) for name in names.split(", ")
     }
@@ -84,12 +86,6 @@ def _read_names(files: Iterable[Path]) -> set[Name]:
 def _imported(text: str) -> Iterator[Name]:
     for module, names in _IMPORT.findall(text):
         yield from ((module, name) for name in re.findall(r"\w+", re.sub(r" as \w+", "", names)))
-
-
-def _imports(source: str) -> Iterator[Name]:
-    for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.ImportFrom) and node.module:
-            yield from ((node.module, alias.name) for alias in node.names)
 
 
 def _resolve(dotted: str) -> Name:

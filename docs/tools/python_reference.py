@@ -10,12 +10,13 @@ import pkgutil
 import re
 import textwrap
 from collections.abc import Iterator
+from enum import Enum
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 import griffe
-from markup import plain_docstring
+from markup import markdown_table, plain_docstring
 
 OUTLINES = sorted(Path(__file__).with_name("api").glob("*.md.in"))
 _ENTRY = re.compile(r"^::: (\S+)\n+", re.MULTILINE)
@@ -25,12 +26,31 @@ _WIDTH = 100
 
 def documented_names() -> list[str]:
     """List the objects of all pages."""
-    return [name for path in OUTLINES for name in _ENTRY.findall(path.read_text("utf-8"))]
+    return list(page_by_name())
+
+
+def page_by_name() -> dict[str, str]:
+    """Map each documented object to the file name of its page."""
+    return {name: path.stem for path in OUTLINES for name in _ENTRY.findall(path.read_text("utf-8"))}
 
 
 def api_pages() -> dict[str, str]:
     """Return the text of every page by file name."""
-    return {path.stem: _ENTRY.sub(lambda match: _entry(match[1]), path.read_text("utf-8")) for path in OUTLINES}
+    outlines = {path.stem: _with_contents(path.read_text("utf-8")) for path in OUTLINES}
+    return {page: _ENTRY.sub(lambda match: _entry(match[1]), outline) for page, outline in outlines.items()}
+
+
+def _with_contents(outline: str) -> str:
+    """Add a table of contents after the introduction, since a clone has no sidebar."""
+    introduction, *sections = outline.split("\n## ")
+    rows = []
+    for section in sections:
+        names = [name for name in _ENTRY.findall(section) if not inspect.ismodule(pkgutil.resolve_name(name))]
+        links = [f"[`{name.rpartition('.')[2]}`](#{name})" for name in names]
+        if links:
+            rows.append((section.partition("\n")[0], ", ".join(links)))
+    contents = markdown_table(("section", "names"), rows)
+    return "\n## ".join([f"{introduction}\n{contents}\n", *sections])
 
 
 @cache
@@ -64,13 +84,13 @@ def _entry(name: str) -> str:
 
 def _members(cls: type) -> Iterator[str]:
     """Describe the public members, with those of the base classes that have no entry of their own."""
-    entries = {name.rpartition(".")[2]: name for name in documented_names()}
+    entries = {pkgutil.resolve_name(name): name for name in documented_names()}
     seen: set[str] = set()
     for base in cls.__mro__:
-        if not base.__module__.startswith("ksched.") or "._compat" in base.__module__:
+        if not base.__module__.startswith(("ksched.", "ksched_plugins.")) or "compat" in base.__module__:
             continue
-        if base is not cls and base.__name__ in entries:
-            yield f"It also has the members of `{entries[base.__name__]}`."
+        if base is not cls and base in entries:
+            yield f"It also has the members of `{entries[base]}`."
             return
         for name, member in _parsed(base).members.items():
             is_public = name == "__call__" or not name.startswith("_")
@@ -91,7 +111,8 @@ def _member(cls: type, member: Any) -> str:
     else:
         annotation = getattr(member, "annotation", None)
         is_listed = f"    {member.name}: " in (cls.__doc__ or "")
-        if not text and (is_listed or annotation is None):
+        is_declared = annotation is not None or issubclass(cls, Enum)
+        if not text and (is_listed or not is_declared):
             return ""
         heading = member.name if annotation is None else f"{member.name}: {annotation}"
     if not text:

@@ -15,7 +15,7 @@ from gallery import gallery
 from markup import markdown_table, plain_docstring
 from model_keys import key_tables, keys_page
 from plugin_errors import plugin_errors
-from public_names import by_module, public_names, released_names
+from public_api import earlier_names, public_api
 from pydantic import BaseModel
 from python_reference import api_pages
 
@@ -65,39 +65,6 @@ def write() -> None:
                 path.unlink()
         for name, text in written.items():
             (folder / name).write_text(text, encoding="utf-8")
-
-
-_PUBLIC_API = """\
-# Public API
-
-A program written against a release keeps working in every later one, as far as it uses what this page lists.
-Results and traces that a release stored keep opening. Correcting a wrong result is not a break; the changelog says
-what to run again.
-
-Everything else is internal, and may change or move without notice.
-
-## Commands and files
-
-- [Commands and their flags](commands.md), and the routes of [`ksched serve`](../guides/serve.md) and `ksched extender`
-- The keys of [experiment files](experiment-file.md), [scenario files](play-file.md) and the pages that they link to
-- The names and arguments of [plugins](plugins.md), and the [extension points](../api/plugin-contract.md)
-- The columns of [job tables](job-tables.md), [traces](trace-format.md) and [results](result-tables.md), and the keys of
-  [metrics](metrics.md)
-
-## Python
-
-The names in this table are public. So are their parameters, and those members of a class that the manual, a shipped
-plugin or a shipped experiment uses. Shipped plugins may also import internal names.
-The [Python reference](../api/experiments.md) documents the main ones.
-The table includes the import paths of earlier releases.
-"""
-
-
-def public_api() -> str:
-    root = FOLDER.parents[1]
-    modules = by_module(public_names(root) | released_names(root))
-    rows = [(f"`{module}`", ", ".join(f"`{name}`" for name in names)) for module, names in modules]
-    return f"{_PUBLIC_API}\n{markdown_table(('module', 'names'), rows)}"
 
 
 def experiment_file() -> str:
@@ -281,6 +248,7 @@ MODELS = (
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
     "public-api": public_api,
+    "earlier-names": earlier_names,
     "plugins": plugin_list,
     "gallery": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),
     "plugin-errors": plugin_errors,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import inspect
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,7 +15,8 @@ import typer
 import yaml
 from markup import markdown_table, plain_docstring
 from model_keys import said, sections
-from public_names import LIST, public_names
+from public_api import reference_links
+from public_names import plugin_classes, public_names, released_names, value_of
 from pydantic import BaseModel, Field
 from write_reference import API_FOLDER, COMMAND, FOLDER, MODELS, pages, python_pages, shipped_plugins
 
@@ -138,6 +141,14 @@ def test_every_column_of_the_lists_of_runs_is_described(results: Path) -> None:
 
 
 @pytest.mark.slow
+def test_a_metric_returns_only_the_parts_that_it_declares(results: Path) -> None:
+    known = all_metrics()
+    for row in pq.read_table(results / "report" / "tables" / "per_run.parquet").to_pylist():
+        declared = known[row["metric"]].parts
+        assert declared is None or row["part"] in ("", *declared), row
+
+
+@pytest.mark.slow
 def test_every_column_of_a_report_is_described(results: Path, tmp_path: Path) -> None:
     # The run-time model of ``results`` rules out the lower bounds.
     plain = ksched.evaluate("BestFit", results.parent / "trace", jobs=1, progress=False)
@@ -247,21 +258,40 @@ def test_every_page_is_in_the_navigation() -> None:
 @pytest.mark.slow
 def test_the_public_api_lists_what_is_offered_and_nothing_internal() -> None:
     names = public_names(ROOT)
-    documented, exported = ("ksched.benchmark", "run_benchmark"), ("ksched.sim", "Timer")
-    listed, by_an_experiment = ("ksched.errors", "nearest"), ("ksched.report.export.published", "same")
-    assert {documented, exported, listed, by_an_experiment} <= names
+    assert {("ksched.benchmark", "run_benchmark"), ("ksched.framework", "Reject")} <= names
+    assert not {("ksched.tables", "Interner"), ("ksched.report.export.published", "same")} & names
     assert [module for module, _ in names if module.startswith(("ksched.runs", "ksched.cluster.scheduler"))] == []
     assert [name for module, name in names if not hasattr(__import__(module, fromlist=[name]), name)] == []
 
 
-def test_an_import_by_a_shipped_plugin_does_not_make_a_name_public(tmp_path: Path) -> None:
+@pytest.mark.slow
+def test_every_public_class_and_function_is_in_the_python_reference() -> None:
+    names = public_names(ROOT) - plugin_classes().keys()
+    missing = {name: value_of(name) for name in names - reference_links(names).keys()}
+    assert [name for name, value in missing.items() if inspect.isclass(value) or inspect.isfunction(value)] == []
+
+
+def listed_names(page: str) -> set[tuple[str, str]]:
+    rows = [re.findall(r"`(.+?)`", line) for line in page.splitlines() if line.startswith("| `")]
+    return {(module, name) for module, *names in rows for name in names}
+
+
+@pytest.mark.slow
+def test_every_released_name_is_on_exactly_one_list(generated: dict[str, str]) -> None:
+    current = listed_names(generated["public-api.md"])
+    earlier = listed_names(generated["earlier-names.md"])
+    assert released_names(ROOT) <= current ^ earlier
+
+
+def test_an_import_by_a_shipped_plugin_or_experiment_does_not_make_a_name_public(tmp_path: Path) -> None:
     files = {
-        "plugins/ksched_plugins/new.py": "from ksched.errors import of_plugin",
-        "experiments/new/run.py": "from ksched.errors import of_experiment",
-        LIST: "# a comment\nksched.errors: first, second\n",
+        "plugins/ksched_plugins/new.py": "from ksched.errors import nearest",
+        "experiments/new/run.py": "from ksched.errors import PluginError",
+        "experiments/other/README.md": "from ksched.errors import PluginWarning",
+        "docs/guide.md": "from ksched.errors import InputError",
     }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(text)
     found = {name for module, name in public_names(tmp_path) if module == "ksched.errors"}
-    assert found == {"of_experiment", "first", "second"}
+    assert found == {"InputError"}

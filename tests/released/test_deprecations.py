@@ -128,7 +128,7 @@ def test_nothing_that_ksched_ships_uses_an_old_name():
     found = {
         f"{path.relative_to(ROOT).as_posix()}: {name}"
         for path in paths
-        if path.suffix in (".py", ".md", ".yaml", ".ipynb", ".toml") and path.stem != "public-api"
+        if path.suffix in (".py", ".md", ".yaml", ".ipynb", ".toml") and path.stem != "earlier-names"
         for name in (OLD_MODULES | OLD_NAMES).intersection(mentioned(path.read_text("utf-8")))
     }
     assert sorted(found) == ["ksched/traces/formats/openb.py: ksched.traces.openb"]  # a label in stored manifests
