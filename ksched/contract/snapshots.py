@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 from pydantic import BaseModel
 
-from ksched.tables import Memo, NodeTable, PodView
+from ksched.tables import Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int64Array
 
 _MAX_DEPTH = 8
@@ -26,7 +26,7 @@ def table_state(table: NodeTable) -> Any:
             "allocatable": _by_resource(table, table.allocatable),
             "requested": _by_resource(table, table.requested),
             "nonzero": table.nonzero[:, : table.n],
-            "unschedulable": table.unschedulable[: table.n],
+            "unschedulable": NodeView(table).unschedulable,
             "devices": [table.devices.free[: table.devices.count[row], row] for row in range(table.n)],
             "device holders": [np.trim_zeros(table.devices.holders[:, row], "b") for row in range(table.n)],
             "pods": [(name, placed.pod.key, placed.devices) for name, placed in table.pods()],

@@ -21,7 +21,7 @@ S = TypeVar("S", bound=np.generic)
 def readonly(array: npt.NDArray[S]) -> npt.NDArray[S]:
     """Return a read-only view of ``array``."""
     view = array.view()
-    view.flags.writeable = False
+    view.setflags(write=False)
     return view
 
 

@@ -11,10 +11,12 @@ from typing import cast
 
 import numpy as np
 
-from ksched.objects import GpuRequest, NodeDevices
+from ksched.objects import GpuRequest, Node, node_devices
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, delete_row, grown, readonly
+from ksched.tables.column import Column
 from ksched.tables.memo import Memo
 from ksched.tables.node_columns import Interner
+from ksched.tables.pod_view import PodView, SpecInfo
 
 WHOLE = 1000
 """Milli-GPU of one device."""
@@ -77,7 +79,7 @@ def device_state(model: str, free: Iterable[int]) -> DeviceState:
     return found
 
 
-class DeviceColumns:
+class DeviceColumns(Column):
     """``free`` int64[slots, capacity] milli per device, ``count``, ``memory`` (bytes per device) and model ids.
 
     ``holders`` int32[1 + slots, capacity] counts the pods on a node by the whole devices each holds, those that share
@@ -100,13 +102,18 @@ class DeviceColumns:
         self.model_ids: Int32Array = np.zeros(capacity, dtype=np.int32)
 
     def _set_free(self, array: Int64Array) -> None:
-        self._free, self.free, self._free_slots = array, readonly(array), RowViews(array)
+        self._free = array
+        self.free = readonly(array)
+        self._free_slots = RowViews(array)
 
     def _set_holders(self, array: Int32Array) -> None:
-        self._holders, self.holders, self._holder_counts = array, readonly(array), RowViews(array)
+        self._holders = array
+        self.holders = readonly(array)
+        self._holder_counts = RowViews(array)
 
     def _set_summary(self, array: Int64Array) -> None:
-        self._summary, self._summary_view = array, readonly(array)
+        self._summary = array
+        self._summary_view = readonly(array)
 
     @property
     def summary(self) -> Int64Array:
@@ -118,9 +125,10 @@ class DeviceColumns:
             summary[LARGEST, row] = max(free, default=0)
         return self._summary_view
 
-    def set_row(self, row: int, devices: NodeDevices | None) -> None:
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
         """Read a row's devices from its Node. If their number changed, all become free."""
-        count = devices.count if devices else 0
+        devices = node_devices(node)
+        count = devices.count
         if count > self._free.shape[0]:
             extra = np.full((count - self._free.shape[0], self._free.shape[1]), NO_DEVICE, dtype=np.int64)
             self._set_free(np.concatenate([self._free, extra]))
@@ -128,8 +136,8 @@ class DeviceColumns:
             self._set_holders(np.concatenate([self._holders, more]))
         changed = count != self.count[row]
         self.count[row] = count
-        self.memory[row] = (devices.memory_b or 0) if devices else 0
-        self.model_ids[row] = self.models.id((devices.model or "") if devices else "")
+        self.memory[row] = devices.memory_b or 0
+        self.model_ids[row] = self.models.id(devices.model or "")
         self._states.pop(row, None)
         if changed:
             self.reset(row)
@@ -142,6 +150,12 @@ class DeviceColumns:
         self._holders[:, row] = 0
         self._unsummarized[row] = self._lists[row] = [WHOLE] * count
         self._states.pop(row, None)
+
+    def tracks(self, info: SpecInfo) -> bool:
+        return info.gpu is not None
+
+    def hold_pod(self, row: int, node_name: str, pod: PodView, devices: tuple[int, ...], sign: int) -> None:
+        self.hold(row, pod.info.gpu, devices, sign)
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
         """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""

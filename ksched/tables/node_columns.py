@@ -1,12 +1,12 @@
-"""The attributes of nodes as interned columns: labels and their topology domains, taints, images and resources.
+"""The attributes of nodes as columns: labels and their topology domains, taints, images and single fields.
 
-Equal values become one number. Clusters have few distinct values, however many nodes, so selectors and plugins run
-once per value.
+Equal labels, taints and images become one number. Clusters have few distinct values, however many nodes, so selectors
+and plugins run once per value.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Generic, NamedTuple, TypeVar
 
 import numpy as np
@@ -14,13 +14,12 @@ import numpy.typing as npt
 
 from ksched.objects import Node, Taint
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray, StrArray, delete_row, grown
+from ksched.tables.column import Column
 from ksched.tables.unknown_names import note
 
 T = TypeVar("T", bound=Hashable)
 ABSENT = 0
 """The id of "this node has no such label"."""
-_FIELD_BITS = 64
-_SIZE_MASK = (1 << _FIELD_BITS) - 1
 
 
 class Interner(Generic[T]):
@@ -53,7 +52,7 @@ class Interner(Generic[T]):
         return len(self.values)
 
 
-class InternedColumn(Generic[T]):
+class InternedColumn(Column, Generic[T]):
     """``ids`` int32[capacity] into the distinct ``values``; 0 stands for ``empty``."""
 
     def __init__(self, capacity: int, empty: T) -> None:
@@ -63,6 +62,12 @@ class InternedColumn(Generic[T]):
     def map(self, rows: IntArray | slice, fn: Callable[[T], object], dtype: npt.DTypeLike) -> AnyArray:
         """Return ``fn`` of each row's value, called once per distinct value."""
         return map_distinct(self.ids[rows], self.values.values, fn, dtype)
+
+    def grow(self, capacity: int) -> None:
+        self.ids = grown(self.ids, capacity)
+
+    def delete_row(self, row: int, count: int) -> None:
+        delete_row(self.ids, row, count)
 
 
 class LabelColumn(InternedColumn[str | None]):
@@ -88,7 +93,7 @@ def map_distinct(
     return np.array([fn(value) for value in values], dtype=dtype)[ids]
 
 
-class LabelColumns:
+class LabelColumns(Column):
     """All label keys seen on any node."""
 
     def __init__(self, capacity: int) -> None:
@@ -110,11 +115,11 @@ class LabelColumns:
         """Return every key that a node has or had."""
         return self._columns.keys()
 
-    def set_row(self, row: int, labels: Mapping[str, str]) -> None:
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
         """Replace the labels of one row."""
         for column in self._columns.values():
             column.ids[row] = ABSENT
-        for key, value in labels.items():
+        for key, value in node.metadata.labels.items():
             if key not in self._columns:
                 self._columns[key] = LabelColumn(self._capacity)
             column = self._columns[key]
@@ -124,12 +129,12 @@ class LabelColumns:
         """Grow to ``capacity`` rows."""
         self._capacity = capacity
         for column in (*self._columns.values(), self._nowhere):
-            column.ids = grown(column.ids, capacity)
+            column.grow(capacity)
 
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
         for column in self._columns.values():
-            delete_row(column.ids, row, count)
+            column.delete_row(row, count)
 
 
 class Domains:
@@ -185,11 +190,10 @@ class TaintColumn(InternedColumn[tuple[tuple[str | None, ...], ...]]):
         super().__init__(capacity, ())
         self.lists: list[tuple[Taint, ...]] = [()]
 
-    def set_row(self, row: int, taints: Sequence[Taint]) -> None:
-        """Replace the taints of one row."""
-        self.ids[row] = self.values.id(
-            tuple((taint.key, taint.value, taint.effect, taint.time_added) for taint in taints)
-        )
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
+        taints = node.spec.taints
+        fields = tuple((taint.key, taint.value, taint.effect, taint.time_added) for taint in taints)
+        self.ids[row] = self.values.id(fields)
         if len(self.values) > len(self.lists):
             self.lists.append(tuple(taints))
 
@@ -211,7 +215,18 @@ class ImageColumns(InternedColumn[frozenset[str]]):
         super().__init__(capacity, frozenset())
         self.states: dict[str, ImageState] = {}
 
-    def add(self, row: int, node: Node) -> None:
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
+        if before is None:
+            self._add(row, node)
+        elif node.status.images != before.status.images:
+            self._remove(row)
+            self._add(row, node)
+
+    def delete_row(self, row: int, count: int) -> None:
+        self._remove(row)
+        super().delete_row(row, count)
+
+    def _add(self, row: int, node: Node) -> None:
         """Count the images ``node`` reports in its status."""
         sizes: dict[str, int] = {}
         for image in node.status.images:
@@ -222,7 +237,7 @@ class ImageColumns(InternedColumn[frozenset[str]]):
             self.states[name] = ImageState(size, 1) if state is None else ImageState(state.size, state.num_nodes + 1)
         self.ids[row] = self.values.id(frozenset(sizes))
 
-    def remove(self, row: int) -> None:
+    def _remove(self, row: int) -> None:
         """Stop counting the images of ``row``."""
         for name in sorted(self.values.values[self.ids[row]]):
             state = self.states[name]
@@ -233,25 +248,18 @@ class ImageColumns(InternedColumn[frozenset[str]]):
         self.ids[row] = 0
 
 
-def packed(held: Iterable[int]) -> int:
-    """Return what a pod adds to a state, given its contribution to the rows of ``NodeTable.held``."""
-    return sum(amount << _FIELD_BITS * field for field, amount in enumerate(held, start=1))
+class FieldColumn(Column):
+    """``values`` dtype[capacity]: a number or truth value that ``read`` takes from each Node."""
 
+    def __init__(self, capacity: int, read: Callable[[Node], object], dtype: npt.DTypeLike) -> None:
+        self._read = read
+        self.values: AnyArray = np.zeros(capacity, dtype=dtype)
 
-class ResourceStates:
-    """One hashable number per node, ``by_row``, that identifies its allocatable and requested resources.
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
+        self.values[row] = self._read(node)
 
-    Plugins that read only resources give equal results for nodes with equal states. A state packs the amounts into the
-    fields of a Python integer, so it is exact, and placing a pod is one addition. The lowest field numbers the distinct
-    allocatable amounts.
-    """
+    def grow(self, capacity: int) -> None:
+        self.values = grown(self.values, capacity)
 
-    def __init__(self) -> None:
-        self.by_row: list[int] = []
-        self._sizes: Interner[frozenset[tuple[str, int]]] = Interner(())
-
-    def set_allocatable(self, row: int, amounts: Mapping[str, int]) -> None:
-        """Update the state of ``row``, which may be the next new one."""
-        if row == len(self.by_row):
-            self.by_row.append(0)
-        self.by_row[row] = self.by_row[row] & ~_SIZE_MASK | self._sizes.id(frozenset(amounts.items()))
+    def delete_row(self, row: int, count: int) -> None:
+        delete_row(self.values, row, count)

@@ -4,6 +4,9 @@ One row per node, in the order nodes were added; one column per resource, label 
 removed from rows in O(resources of the pod). Readers use :class:`~ksched.tables.node_view.NodeView` and learn from the
 change logs which rows to reread.
 
+Everything that is stored by row is a :class:`~ksched.tables.column.Column` in one list, which drives updates, growth,
+removal and forks. To add a column for plugins, see :class:`~ksched.tables.node_view.NodeField`.
+
 Pods of a node that is not (or no longer) in the table are remembered and counted as soon as it is added, as
 kube-scheduler's cache does when a pod is seen before its node.
 """
@@ -12,51 +15,34 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple, Protocol
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol, TypeVar
 
 import numpy as np
+import numpy.typing as npt
 
-from ksched.objects import (
-    CPU,
-    EPHEMERAL_STORAGE,
-    MEMORY,
-    PODS,
-    GpuRequest,
-    Node,
-    Pod,
-    allocatable_amounts,
-    node_devices,
-)
+from ksched.objects import CPU, MEMORY, GpuRequest, Node, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
-from ksched.tables.arrays import (
-    BoolArray,
-    FloatArray,
-    Int64Array,
-    IntArray,
-    RowViews,
-    StrArray,
-    delete_row,
-    grown,
-    readonly,
-)
+from ksched.tables.arrays import FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
 from ksched.tables.changes import ChangeLog
+from ksched.tables.column import Column
 from ksched.tables.devices import DeviceColumns
 from ksched.tables.fork import Fork
 from ksched.tables.memo import Memo
 from ksched.tables.node_columns import (
     Domains,
+    FieldColumn,
     ImageColumns,
     Interner,
     LabelColumns,
-    ResourceStates,
     TaintColumn,
     domains_of,
-    packed,
 )
 from ksched.tables.pod_counts import CountColumn, PodCounts, PodSelector, SelectorColumn
 from ksched.tables.pod_view import PodView, SpecInfo
 from ksched.tables.ports import PortColumns
+from ksched.tables.resource_columns import NONZERO_ROWS, POD_SLOTS, ResourceColumns, packed
 from ksched.tables.volumes import VolumeColumns
 
 NODE = 1
@@ -78,11 +64,8 @@ SPECIFIC = 128
 GROUPS = (NODE, USAGE, IMAGES)
 ALL_GROUPS = NODE | USAGE | IMAGES
 
-_FIXED_RESOURCES = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
-"""First, and side by side, since nearly every pod requests them: a slice reads them without a copy."""
-_NONZERO = 2
-"""Rows of ``held`` before those of the resources."""
-_POD_SLOTS = _NONZERO + _FIXED_RESOURCES.index(PODS)
+_C = TypeVar("_C", bound=Column)
+_INITIAL_CAPACITY = 16
 _new_tuple = tuple.__new__
 """Builds a named tuple without a call of Python code."""
 
@@ -94,12 +77,19 @@ class PlacedPod(NamedTuple):
     devices: tuple[int, ...]
 
 
-class _Contribution(NamedTuple):
-    """What a pod adds to the first rows of ``held``: as an array, as a state's ``step``, and as (row, amount)."""
+@dataclass(slots=True)
+class _Contribution:
+    """What each pod with one spec adds to its node."""
 
     held: Int64Array
-    step: int
+    """Its part of the first rows of the table's ``held``."""
     amounts: list[tuple[int, int]]
+    """The same as (row, amount), without zeros."""
+    step: int
+    """The same as a difference of resource states."""
+    priority: int
+    columns: list[Column]
+    """The other columns that track it. Most pods concern none, and so pay nothing for them."""
 
 
 class Served(Protocol):
@@ -145,9 +135,8 @@ class NodeTable:
     """
 
     def __init__(self, *, sidecar_requests: bool = True, sidecar_ports: bool = True) -> None:
-        capacity = 16
+        capacity = _INITIAL_CAPACITY
         self._sidecar_requests = sidecar_requests
-        self._sidecar_ports = sidecar_ports
         self.n = 0
         self.structure = 0
         """Counts how often rows were added or removed, which makes every cache over rows invalid."""
@@ -160,21 +149,11 @@ class NodeTable:
         self.index: dict[str, int] = {}
         self.nodes: list[Node] = []
         self.node_names: list[str] = []
-        self.resources: Interner[str] = Interner(_FIXED_RESOURCES)
         self._resource_rows: dict[tuple[str, ...], IntArray | slice] = {}
         self._neighbours: dict[tuple[str, ...], tuple[Int64Array, Int64Array] | None] = {}
-        self.states = ResourceStates()
-        self.labels = LabelColumns(capacity)
-        self.images = ImageColumns(capacity)
-        self.ports = PortColumns()
-        self.volumes = VolumeColumns()
-        self.devices = DeviceColumns(capacity)
-        self.taints = TaintColumn(capacity)
         self.namespaces = Namespaces()
         self.served: Served | None = None
         """None: devices serve none, as before v1.36."""
-        self.counts = PodCounts(capacity, self.index, self.namespaces)
-        self.unschedulable: BoolArray = np.zeros(capacity, dtype=np.bool_)
         self.metrics: Metrics | None = None
         """None: the cluster has no metrics server."""
         self._capacity = capacity
@@ -187,31 +166,52 @@ class NodeTable:
         self.on_reserve: Callable[[PodView, int, tuple[int, ...]], None] | None = None
         """Called with an unbound pod, a row and GPU devices just before the pod is added there, except in a fork."""
         self._fork: Fork | None = None
-        self._set_allocatable(np.zeros((len(_FIXED_RESOURCES), capacity), dtype=np.int64))
-        self._set_held(np.zeros((_NONZERO + len(_FIXED_RESOURCES), capacity), dtype=np.int64))
-        self._held_by: Memo[SpecInfo, _Contribution] = Memo()
+        self._contributions: Memo[SpecInfo, _Contribution] = Memo()
+
+        self._columns: list[Column] = []
+        self._amounts = self._add_column(ResourceColumns(capacity))
+        self.labels = self._add_column(LabelColumns(capacity))
+        self.taints = self._add_column(TaintColumn(capacity))
+        self.images = self._add_column(ImageColumns(capacity))
+        self.devices = self._add_column(DeviceColumns(capacity))
+        self.ports = self._add_column(PortColumns(sidecars=sidecar_ports))
+        self.volumes = self._add_column(VolumeColumns())
+        self.counts = self._add_column(PodCounts(capacity, self.index, self.namespaces))
+        self._fields: dict[str, FieldColumn] = {}
+        """The columns that ``NodeView`` declares, by name. Each joins the list when it is first read."""
+
+        self.resources: Interner[str] = self._amounts.names
+        self.states = self._amounts.states
+        self._renew_views()
+
+    def _add_column(self, column: _C) -> _C:
+        self._columns.append(column)
+        return column
+
+    def _add_field(self, name: str, read: Callable[[Node], object], dtype: npt.DTypeLike) -> FieldColumn:
+        column = FieldColumn(self._capacity, read, dtype)
+        for row, node in enumerate(self.nodes):
+            column.set_node(row, node, None)
+        self._fields[name] = column
+        return self._add_column(column)
 
     # -- arrays behind views --------------------------------------------------------------------------------
 
-    def _set_allocatable(self, array: Int64Array) -> None:
-        self._allocatable, self.allocatable = array, readonly(array)
-        self._neighbours.clear()
-
-    def _set_held(self, array: Int64Array) -> None:
-        self._held, self.held = array, readonly(array)
-        self._held_rows = RowViews(array)
-        self.nonzero, self.requested = self.held[:_NONZERO], self.held[_NONZERO:]
+    def _renew_views(self) -> None:
+        """Expose the arrays of resources as plain attributes, since every decision reads them."""
+        self.allocatable = readonly(self._amounts.allocatable)
+        self.held = readonly(self._amounts.held)
+        self.nonzero = self.held[:NONZERO_ROWS]
+        self.requested = self.held[NONZERO_ROWS:]
+        self._held_rows = RowViews(self._amounts.held)
         self._neighbours.clear()
 
     def resource_row(self, resource: str) -> int:
         """Return the index of ``resource`` in the resource-major arrays, adding a zero row if it is new."""
-        found = self.resources.get(resource)
-        if found is not None:
-            return found
-        row = self.resources.id(resource)
-        empty = np.zeros((1, self._capacity), dtype=np.int64)
-        self._set_allocatable(np.concatenate([self._allocatable, empty]))
-        self._set_held(np.concatenate([self._held, empty]))
+        row = self.resources.get(resource)
+        if row is None:
+            row = self._amounts.add_resource(resource)
+            self._renew_views()
         return row
 
     def offered(self) -> list[str]:
@@ -271,7 +271,6 @@ class NodeTable:
         name = node.name
         if name in self.index:
             return self.update_node(node)
-        self.counts.nodes_changed()
         if self.n == self._capacity:
             self._grow(2 * self._capacity)
         row = self.n
@@ -279,8 +278,8 @@ class NodeTable:
         self.index[name] = row
         self.nodes.append(node)
         self.node_names.append(name)
-        self._write_row(row, node)
-        self.images.add(row, node)
+        self._set_node(row, node, None)
+        # Pods may have been seen before their node.
         for uid, placed in self._pods.get(name, {}).items():
             self._hold(row, name, self._with_devices(row, uid, placed), 1)
         self._structure_changed()
@@ -291,19 +290,13 @@ class NodeTable:
         row = self.index[node.name]
         before = self.nodes[row]
         self.nodes[row] = node
-        meta, meta_before = node.metadata, before.metadata
-        same = node.spec == before.spec and node.status == before.status
-        if same and meta.labels == meta_before.labels and meta.annotations == meta_before.annotations:
+        if _columns_equal(node, before):
             return row
-        if meta.labels != meta_before.labels:
-            self.counts.nodes_changed()
-        images_changed = node.status.images != before.status.images
-        if images_changed:
-            self.images.remove(row)
-            self.images.add(row, node)
-            self.logs[IMAGES].touch_all()
         devices_before = self.devices.count[row]
-        self._write_row(row, node)
+        self._set_node(row, node, before)
+        if node.status.images != before.status.images:
+            # An image's score on every node depends on how many nodes have it.
+            self.logs[IMAGES].touch_all()
         if self.devices.count[row] != devices_before:
             self._reassign_devices(row, node)
         self.logs[NODE].touch(row)
@@ -311,38 +304,26 @@ class NodeTable:
 
     def remove_node(self, name: str) -> None:
         """Drop a row; rows behind it move up by one. Pods on it are kept aside until they are removed."""
-        self.counts.nodes_changed()
         row = self.index[name]
         for placed in self._pods.get(name, {}).values():
             self._hold(row, name, placed, -1)
         del self.index[name]
         if not self._pods.get(name):
             self._pods.pop(name, None)
-        self.images.remove(row)
-        del self.nodes[row], self.node_names[row]
-        del self.states.by_row[row]
-        for array in (self._allocatable, self._held, self.unschedulable, self.taints.ids, self.images.ids):
-            delete_row(array, row, self.n)
-        for columns in (self.labels, self.devices, self.counts):
-            columns.delete_row(row, self.n)
-        self.ports.delete_row(row)
-        self.volumes.delete_row(row)
+        del self.nodes[row]
+        del self.node_names[row]
+        for column in self._columns:
+            column.delete_row(row, self.n)
         self.n -= 1
         for position in range(row, self.n):
             self.index[self.node_names[position]] = position
         self._structure_changed()
 
-    def _write_row(self, row: int, node: Node) -> None:
-        amounts = allocatable_amounts(node.status)
-        rows = [(self.resource_row(resource), value) for resource, value in amounts.items()]
-        self._allocatable[:, row] = 0
-        for resource_row, value in rows:
-            self._allocatable[resource_row, row] = value
-        self.states.set_allocatable(row, amounts)
-        self.labels.set_row(row, node.metadata.labels)
-        self.taints.set_row(row, node.spec.taints)
-        self.unschedulable[row] = bool(node.spec.unschedulable)
-        self.devices.set_row(row, node_devices(node))
+    def _set_node(self, row: int, node: Node, before: Node | None) -> None:
+        for column in self._columns:
+            column.set_node(row, node, before)
+        if len(self.allocatable) < len(self.resources):  # the node brought a new resource
+            self._renew_views()
 
     def _reassign_devices(self, row: int, node: Node) -> None:
         self.devices.reset(row)
@@ -363,13 +344,9 @@ class NodeTable:
             log.touch_all()
 
     def _grow(self, capacity: int) -> None:
-        self._set_allocatable(grown(self._allocatable, capacity))
-        self._set_held(grown(self._held, capacity))
-        self.unschedulable = grown(self.unschedulable, capacity)
-        for column in (self.taints, self.images):
-            column.ids = grown(column.ids, capacity)
-        for columns in (self.labels, self.devices, self.counts):
-            columns.grow(capacity)
+        for column in self._columns:
+            column.grow(capacity)
+        self._renew_views()
         self._capacity = capacity
         self._every_row = readonly(np.arange(capacity))
 
@@ -428,33 +405,42 @@ class NodeTable:
 
     def add_pods(self, pods: Sequence[PodView], rows: list[int]) -> None:
         """Do :meth:`add_pod` for current views of new pods that share their spec, given the rows of their nodes."""
-        if self.on_reserve is not None or not self._holds_only_resources(pods[0].info):
+        contribution = self._contribution(pods[0].info)
+        if contribution.columns or self._fork is not None or self.on_reserve is not None:
+            # Each of these must be told of every single pod.
             for pod, row in zip(pods, rows, strict=True):
                 self.add_pod(pod, self.node_names[row])
             return
-        names, node_of, by_node = self.node_names, self._node_of, self._pods
+        names = self.node_names
+        node_of = self._node_of
+        by_node = self._pods
         for pod, row in zip(pods, rows, strict=True):
-            name = node_of[pod.uid] = names[row]
+            name = names[row]
+            node_of[pod.uid] = name
             by_node.setdefault(name, {})[pod.uid] = _new_tuple(PlacedPod, (pod, ()))
-        self._hold_resources(rows, pods[0].info, 1)
+        self._hold_resources(rows, contribution, 1)
         self._usage.touch_many(rows)
 
     def remove_pods(self, pods: Sequence[PodView]) -> None:
         """Do :meth:`remove_pod` for pods that share their spec, and whose nodes are in the table."""
-        if len(pods) == 1 or not self._holds_only_resources(pods[0].info):
+        if len(pods) == 1:
+            self.remove_pod(pods[0].uid)
+            return
+        contribution = self._contribution(pods[0].info)
+        if contribution.columns or self._fork is not None:
             for pod in pods:
                 self.remove_pod(pod.uid)
             return
-        rows, node_of, by_node, index = [], self._node_of, self._pods, self.index
+        node_of = self._node_of
+        by_node = self._pods
+        index = self.index
+        rows = []
         for pod in pods:
-            del by_node[name := node_of.pop(pod.uid)][pod.uid]
+            name = node_of.pop(pod.uid)
+            del by_node[name][pod.uid]
             rows.append(index[name])
-        self._hold_resources(rows, pods[0].info, -1)
+        self._hold_resources(rows, contribution, -1)
         self._usage.touch_many(rows)
-
-    def _holds_only_resources(self, info: SpecInfo) -> bool:
-        holds_more = info.gpu or info.host_ports or info.sidecar_ports or info.volumes or info.pod_affinity
-        return not (holds_more or self.counts.counting) and self._fork is None
 
     def renew_pod(self, uid: str, pod: Pod, node_name: str | None = None) -> bool:
         """Replace the pod object where neither its requests nor its labels changed.
@@ -493,30 +479,29 @@ class NodeTable:
         elif not pods:
             del self._pods[node_name]
 
-    def _hold_resources(self, rows: Sequence[int], info: SpecInfo, sign: int) -> None:
-        _, step, amounts = self._held_by.get(info) or self._contribution(info)
-        for resource, amount in amounts:
-            held, change = self._held_rows[resource], sign * amount
+    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
+        """Add a pod to all columns (sign +1), or remove it (-1)."""
+        pod = placed.pod
+        contribution = self._contributions.get(pod.info) or self._contribution(pod.info)
+        # This is _hold_resources for one row, without its loops over rows: it runs at every placement.
+        for resource, amount in contribution.amounts:
+            self._held_rows[resource][row] += sign * amount
+        self.states.by_row[row] += sign * contribution.step
+        self.priorities[contribution.priority] += sign
+        for column in contribution.columns:
+            column.hold_pod(row, node_name, pod, placed.devices, sign)
+
+    def _hold_resources(self, rows: Sequence[int], contribution: _Contribution, sign: int) -> None:
+        for resource, amount in contribution.amounts:
+            held = self._held_rows[resource]
+            change = sign * amount
             for row in rows:
                 held[row] += change
-        states, step = self.states.by_row, sign * step
+        states = self.states.by_row
+        step = sign * contribution.step
         for row in rows:
             states[row] += step
-        self.priorities[info.priority] += sign * len(rows)
-
-    def _hold(self, row: int, node_name: str, placed: PlacedPod, sign: int) -> None:
-        pod, devices = placed
-        self._hold_resources((row,), info := pod.info, sign)
-        if devices:
-            self.devices.hold(row, info.gpu, devices, sign)
-        if info.host_ports:
-            self.ports.hold(row, info.host_ports, sign)
-        if info.sidecar_ports and self._sidecar_ports:
-            self.ports.hold(row, info.sidecar_ports, sign)
-        if info.volumes:
-            self.volumes.hold(row, pod.volume_uses, sign)
-        if info.pod_affinity or self.counts.counting:
-            self.counts.hold(row, node_name, pod, sign)
+        self.priorities[contribution.priority] += sign * len(rows)
 
     def node_of(self, uid: str) -> str | None:
         """Return name of the node a pod is counted on, None if on none."""
@@ -562,6 +547,9 @@ class NodeTable:
 
     def pods_matching(self, selector: PodSelector) -> SelectorColumn:
         """Return the count column for ``selector``, created on first use and then kept current."""
+        if not self.counts.counting:
+            # From the first selector on, the counts track every pod.
+            self._contributions.clear()
         return self.counts.column(selector, ((name, placed.pod) for name, placed in self.pods()))
 
     def per_domain(self, column: CountColumn, domains: Domains) -> Int64Array:
@@ -576,33 +564,43 @@ class NodeTable:
         For dry runs over many rows, which put everything back: no other column changes, and the change logs record
         nothing.
         """
-        self._held[: held.shape[1], rows] += held.T
+        self._amounts.held[: held.shape[1], rows] += held.T
 
     def held_by(self, pod: PodView) -> Int64Array:
         """Return a pod's contribution to the first rows of ``held``, int64[h]; treat it as read-only."""
-        return self._contribution(pod.info)[0]
+        return self._contribution(pod.info).held
 
     def state_step(self, pod: PodView) -> int:
         """Return what a pod adds to the resource state of its node."""
-        return self._contribution(pod.info)[1]
+        return self._contribution(pod.info).step
 
     def _contribution(self, info: SpecInfo) -> _Contribution:
-        found = self._held_by.get(info)
-        if found is None:
-            rows = {_NONZERO + self.resource_row(resource): value for resource, value in info.requests.items()}
-            held = np.zeros(max([_POD_SLOTS, *rows]) + 1, dtype=np.int64)
-            nonzero = info.held_nonzero if self._sidecar_requests else info.held_without_sidecars
-            held[:_NONZERO] = nonzero[CPU], nonzero[MEMORY]
-            held[list(rows)] = list(rows.values())
-            held[_POD_SLOTS] += 1
-            amounts = [(row, amount) for row, amount in enumerate(held.tolist()) if amount]
-            found = self._held_by[info] = _Contribution(held, packed(held.tolist()), amounts)
-        return found
+        contribution = self._contributions.get(info)
+        if contribution is None:
+            contribution = self._new_contribution(info)
+            self._contributions[info] = contribution
+        return contribution
+
+    def _new_contribution(self, info: SpecInfo) -> _Contribution:
+        requests = {NONZERO_ROWS + self.resource_row(resource): amount for resource, amount in info.requests.items()}
+        nonzero = info.held_nonzero if self._sidecar_requests else info.held_without_sidecars
+        held = np.zeros(max([POD_SLOTS, *requests]) + 1, dtype=np.int64)
+        held[:NONZERO_ROWS] = nonzero[CPU], nonzero[MEMORY]
+        for row, amount in requests.items():
+            held[row] = amount
+        held[POD_SLOTS] += 1
+        return _Contribution(
+            held=held,
+            amounts=[(row, amount) for row, amount in enumerate(held.tolist()) if amount],
+            step=packed(held.tolist()),
+            priority=info.priority,
+            columns=[column for column in self._columns if column.tracks(info)],
+        )
 
     def held_by_all(self, groups: Iterable[Iterable[PodView]]) -> Int64Array:
         """Return the total contribution of each group of pods, in the form that :meth:`shift` takes."""
         each = [[self.held_by(pod) for pod in pods] for pods in groups]
-        totals = np.zeros((len(each), len(self._held)), dtype=np.int64)
+        totals = np.zeros((len(each), len(self.held)), dtype=np.int64)
         for total, held_by_group in zip(totals, each, strict=True):
             for held in held_by_group:
                 total[: len(held)] += held
@@ -615,3 +613,13 @@ class NodeTable:
         """
         self._fork = Fork(self, self._fork, quiet)
         return self._fork
+
+
+def _columns_equal(node: Node, other: Node) -> bool:
+    """Return whether two nodes agree in all that a column may read, which excludes the resource version."""
+    return (
+        node.spec == other.spec
+        and node.status == other.status
+        and node.metadata.labels == other.metadata.labels
+        and node.metadata.annotations == other.metadata.annotations
+    )

@@ -9,6 +9,7 @@ the same again and return the same.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Generic, Self, TypeVar, overload
 
 import numpy as np
 import numpy.typing as npt
@@ -39,6 +40,49 @@ _NONZERO_RESOURCES = (CPU, MEMORY)
 _NONZERO_ROW = {CPU: 0, MEMORY: 1}
 _INTP = np.dtype(np.intp)
 """As a dtype, since numpy takes as long to make one of a type as to make a small array."""
+_S = TypeVar("_S", bound=np.generic)
+
+
+class NodeField(Generic[_S]):
+    """Declare a column of numbers or truth values as an attribute of :class:`NodeView`, like its ``unschedulable``.
+
+    Nothing else needs to change: a table builds the column when it is first read and then keeps it current, and
+    reading it sets the view's ``reads``.
+
+    Args:
+        dtype: The type of the array.
+        read: Computes a node's value from its spec, status, labels and annotations.
+        doc: The column's text in the reference.
+    """
+
+    def __init__(self, dtype: type[_S], read: Callable[[Node], object], doc: str) -> None:
+        self._dtype = dtype
+        self._read = read
+        self.__doc__ = doc
+
+    def __set_name__(self, owner: type[NodeView], name: str) -> None:
+        self._owner = owner
+        self._name = name
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # By name, so that a table can be pickled although ``read`` is a lambda.
+        return getattr, (self._owner, self._name)
+
+    def _value_of(self, node: Node) -> object:
+        return self._read(node)
+
+    @overload
+    def __get__(self, view: None, owner: type) -> Self: ...
+    @overload
+    def __get__(self, view: NodeView, owner: type) -> npt.NDArray[_S]: ...
+    def __get__(self, view: NodeView | None, owner: type) -> Self | npt.NDArray[_S]:
+        if view is None:
+            return self
+        view.reads |= NODE | SPECIFIC
+        column = view._table._fields.get(self._name)
+        if column is None:
+            column = view._table._add_field(self._name, self._value_of, self._dtype)
+        return readonly(column.values[view._select])
 
 
 class NodeView:
@@ -168,11 +212,9 @@ class NodeView:
         taints = self._table.taints
         return map_distinct(taints.ids[self._select], taints.lists, fn, dtype)
 
-    @property
-    def unschedulable(self) -> BoolArray:
-        """spec.unschedulable (cordoned), bool[n]."""
-        self.reads |= NODE | SPECIFIC
-        return readonly(self._table.unschedulable[self._select])
+    unschedulable = NodeField(
+        np.bool_, lambda node: bool(node.spec.unschedulable), "spec.unschedulable (cordoned), bool[n]."
+    )
 
     def per_labels(
         self, keys: Sequence[str], fn: Callable[[tuple[str | None, ...]], object], dtype: npt.DTypeLike

@@ -14,11 +14,12 @@ from typing import Generic, TypeVar
 
 import numpy as np
 
-from ksched.objects import LabelSelectorMatcher
+from ksched.objects import LabelSelectorMatcher, Node
 from ksched.tables.affinity_terms import AffinityTerm, Namespaces, terms_of
 from ksched.tables.arrays import Int32Array, Int64Array, add_count, delete_row, grown
+from ksched.tables.column import Column
 from ksched.tables.node_columns import Domains
-from ksched.tables.pod_view import PodView
+from ksched.tables.pod_view import PodView, SpecInfo
 
 _COLUMN_BYTES = 128 << 20
 _MIN_COLUMNS = 64
@@ -202,8 +203,8 @@ class PodClass:
         self.version = -1
 
 
-class PodCounts:
-    """Count columns over the rows of one NodeTable, which calls :meth:`hold` for every pod added or removed.
+class PodCounts(Column):
+    """Count columns over the rows of one NodeTable.
 
     ``index`` is the table's name -> row.
     """
@@ -217,7 +218,7 @@ class PodCounts:
         self._classes: dict[tuple[str, LabelKey, bool], PodClass] | None = None
         """None until a selector is first queried: clusters without inter-pod rules pay nothing."""
         self.counting = False
-        """Whether any selector was requested; until then :meth:`hold` can be skipped for pods without terms."""
+        """Whether any selector was requested; until then only pods with terms are tracked."""
         self._by_label: dict[tuple[str, str], dict[PodClass, None]] = {}
         self._selectors: dict[PodSelector, SelectorColumn] = {}
         self._selector_index: AnchorIndex[SelectorColumn] = AnchorIndex()
@@ -232,7 +233,10 @@ class PodCounts:
 
     # -- table notifications - -------------------------------------------------------------------------------
 
-    def hold(self, row: int, node_name: str, pod: PodView, sign: int) -> None:
+    def tracks(self, info: SpecInfo) -> bool:
+        return self.counting or bool(info.pod_affinity)
+
+    def hold_pod(self, row: int, node_name: str, pod: PodView, devices: tuple[int, ...], sign: int) -> None:
         """Add (+1) or remove (-1) a pod on a row."""
         if self._classes is not None:
             self._count(row, node_name, pod, sign)
@@ -245,8 +249,12 @@ class PodCounts:
             for term, weight in terms.preferred:
                 self._count_term(TermKind.PREFERRED, term, weight, row, node_name, sign)
 
-    def nodes_changed(self) -> None:
-        """Invalidate the sums per domain before nodes or their labels change."""
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
+        if before is None or node.metadata.labels != before.metadata.labels:
+            self._forget_sums()
+
+    def _forget_sums(self) -> None:
+        """Drop the sums per domain, whose domains no longer describe the rows."""
         for column in self._used:
             column.forget_sums()
 
@@ -258,6 +266,7 @@ class PodCounts:
 
     def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` of ``count`` rows and shift the later ones up."""
+        self._forget_sums()
         for column in self._selectors.values():
             delete_row(column.counts, row, count)
 

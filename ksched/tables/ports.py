@@ -7,16 +7,27 @@ from collections.abc import Iterable
 import numpy as np
 
 from ksched.tables.arrays import BoolArray, IntArray, add_count
-from ksched.tables.pod_view import HostPort
+from ksched.tables.column import Column
+from ksched.tables.pod_view import HostPort, PodView, SpecInfo
 
 _ANY_IP = "0.0.0.0"
 
 
-class PortColumns:
-    """(protocol, port) -> ip -> row -> number of pods holding it."""
+class PortColumns(Column):
+    """(protocol, port) -> ip -> row -> number of pods holding it; ``sidecars`` counts their ports too."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, sidecars: bool = True) -> None:
+        self._sidecars = sidecars
         self._used: dict[tuple[str, int], dict[str, dict[int, int]]] = {}
+
+    def tracks(self, info: SpecInfo) -> bool:
+        return bool(info.host_ports or info.sidecar_ports)
+
+    def hold_pod(self, row: int, node_name: str, pod: PodView, devices: tuple[int, ...], sign: int) -> None:
+        info = pod.info
+        self.hold(row, info.host_ports, sign)
+        if info.sidecar_ports and self._sidecars:
+            self.hold(row, info.sidecar_ports, sign)
 
     def hold(self, row: int, ports: Iterable[HostPort], sign: int) -> None:
         """Allocate (sign +1) or release (-1) ``ports`` on ``row``."""
@@ -38,7 +49,10 @@ class PortColumns:
             return taken
         return np.array([any(row in holder for holder in holders) for row in rows.tolist()], dtype=np.bool_)
 
-    def delete_row(self, row: int) -> None:
+    def grow(self, capacity: int) -> None:
+        """Do nothing: a sparse map has no capacity."""
+
+    def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` and shift the later ones up."""
         for by_ip in self._used.values():
             for ip, rows in by_ip.items():

@@ -7,11 +7,15 @@ the storage class, which change without the pod.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.objects.core.volumes import Volume
 from ksched.tables.arrays import add_count
 from ksched.tables.changes import ChangeLog
+from ksched.tables.column import Column
+
+if TYPE_CHECKING:
+    from ksched.tables.pod_view import PodView, SpecInfo
 
 CLAIM = "persistentVolumeClaim"
 EBS = "awsElasticBlockStore"
@@ -88,7 +92,7 @@ Users = Mapping[Hashable, Mapping[int, int]]
 """detail -> row -> number of uses."""
 
 
-class VolumeColumns:
+class VolumeColumns(Column):
     """The volumes in use on each row.
 
     ``log`` names the rows where a use was added or removed. Unlike the other logs it also records changes in quiet
@@ -99,6 +103,14 @@ class VolumeColumns:
         self.log = ChangeLog()
         self._on: dict[int, dict[VolumeUse, int]] = {}
         self._users: dict[tuple[str, Hashable], dict[Hashable, dict[int, int]]] = {}
+
+    def tracks(self, info: SpecInfo) -> bool:
+        """Return whether pods with this spec use volumes."""
+        return bool(info.volumes)
+
+    def hold_pod(self, row: int, node_name: str, pod: PodView, devices: tuple[int, ...], sign: int) -> None:
+        """Add (sign +1) or remove (-1) the volumes of a pod."""
+        self.hold(row, pod.volume_uses, sign)
 
     def hold(self, row: int, uses: Iterable[VolumeUse], sign: int) -> None:
         """Add (sign +1) or remove (-1) a pod's ``uses`` on ``row``."""
@@ -128,7 +140,10 @@ class VolumeColumns:
         """Return the rows that use any volume, ascending."""
         return sorted(self._on)
 
-    def delete_row(self, row: int) -> None:
+    def grow(self, capacity: int) -> None:
+        """Do nothing: a sparse map has no capacity."""
+
+    def delete_row(self, row: int, count: int) -> None:
         """Delete ``row`` and shift the later ones up."""
         self._on = {r - (r > row): uses for r, uses in self._on.items() if r != row}
         for by_detail in self._users.values():

@@ -267,3 +267,9 @@ PODS = [
 @pytest.mark.parametrize(("sentence", "made", "attribute", "value"), PODS, ids=[r[0] for r in PODS])
 def test_of_a_pod(sentence: str, made: Pod, attribute: str, value: object) -> None:
     assert getattr(PodView(made), attribute) == value
+
+
+def test_the_former_column_of_cordons_warns_and_still_answers() -> None:
+    table = table_of("a", make_node("b", unschedulable=True))
+    with pytest.warns(DeprecationWarning, match="NodeView.unschedulable"):
+        assert table.unschedulable.tolist() == [False, True]

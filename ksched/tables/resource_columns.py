@@ -1,0 +1,83 @@
+"""The resources that each node offers, and those that its pods request."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+import numpy as np
+
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, allocatable_amounts
+from ksched.tables.arrays import Int64Array, delete_row, grown
+from ksched.tables.column import Column
+from ksched.tables.node_columns import Interner
+
+_FIXED_RESOURCES = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
+"""First, and side by side, since nearly every pod requests them: a slice reads them without a copy."""
+NONZERO_ROWS = 2
+"""Rows of ``held`` before those of the resources."""
+POD_SLOTS = NONZERO_ROWS + _FIXED_RESOURCES.index(PODS)
+_FIELD_BITS = 64
+_SIZE_MASK = (1 << _FIELD_BITS) - 1
+
+
+class ResourceColumns(Column):
+    """The writable arrays behind the table's ``allocatable`` and ``held``, and each node's resource state.
+
+    A new resource or capacity replaces the arrays, which outdates all views of them.
+    Every pod holds resources, so the table adds them itself, for many pods at once where it can.
+    """
+
+    def __init__(self, capacity: int) -> None:
+        self.names: Interner[str] = Interner(_FIXED_RESOURCES)
+        self.allocatable: Int64Array = np.zeros((len(self.names), capacity), dtype=np.int64)
+        self.held: Int64Array = np.zeros((NONZERO_ROWS + len(self.names), capacity), dtype=np.int64)
+        self.states = ResourceStates()
+
+    def add_resource(self, resource: str) -> int:
+        """Return the index of ``resource``, adding a row of zeros if it is new."""
+        if resource not in self.names:
+            zeros = np.zeros_like(self.allocatable[:1])
+            self.allocatable = np.concatenate([self.allocatable, zeros])
+            self.held = np.concatenate([self.held, zeros])
+        return self.names.id(resource)
+
+    def set_node(self, row: int, node: Node, before: Node | None) -> None:
+        amounts = allocatable_amounts(node.status)
+        self.allocatable[:, row] = 0
+        for resource, amount in amounts.items():
+            index = self.add_resource(resource)  # may replace the array
+            self.allocatable[index, row] = amount
+        self.states.set_allocatable(row, amounts)
+
+    def grow(self, capacity: int) -> None:
+        self.allocatable = grown(self.allocatable, capacity)
+        self.held = grown(self.held, capacity)
+
+    def delete_row(self, row: int, count: int) -> None:
+        delete_row(self.allocatable, row, count)
+        delete_row(self.held, row, count)
+        del self.states.by_row[row]
+
+
+def packed(held: Iterable[int]) -> int:
+    """Return what a pod adds to a state, given its contribution to the rows of ``NodeTable.held``."""
+    return sum(amount << _FIELD_BITS * field for field, amount in enumerate(held, start=1))
+
+
+class ResourceStates:
+    """One hashable number per node, ``by_row``, that identifies its allocatable and requested resources.
+
+    Plugins that read only resources give equal results for nodes with equal states. A state packs the amounts into the
+    fields of a Python integer, so it is exact, and placing a pod is one addition. The lowest field numbers the distinct
+    allocatable amounts.
+    """
+
+    def __init__(self) -> None:
+        self.by_row: list[int] = []
+        self._sizes: Interner[frozenset[tuple[str, int]]] = Interner(())
+
+    def set_allocatable(self, row: int, amounts: Mapping[str, int]) -> None:
+        """Update the state of ``row``, which may be the next new one."""
+        if row == len(self.by_row):
+            self.by_row.append(0)
+        self.by_row[row] = self.by_row[row] & ~_SIZE_MASK | self._sizes.id(frozenset(amounts.items()))
