@@ -37,37 +37,38 @@ markdown_extensions:
 
 nav:
   - README.md
-  - Getting started:
+  - From a score to a paper:
       - installation.md
       - tutorial.md
+      - guides/plugins.md
+      - guides/job-policies.md
+      - guides/public-traces.md
+      - guides/benchmark.md
+      - guides/reports.md
+      - guides/papers.md
+  - Concepts:
       - tour.md
       - glossary.md
-  - Policies:
-      - guides/plugins.md
+  - More policies:
       - guides/plugin-recipes.md
       - guides/naming-policies.md
       - guides/stateful-plugins.md
       - guides/queue-policies.md
-      - guides/job-policies.md
       - guides/batch-placement.md
       - guides/gang-scheduling.md
       - guides/topology.md
       - guides/quotas.md
       - guides/reinforcement-learning.md
-      - guides/papers.md
   - Workloads:
       - guides/importing-traces.md
-      - guides/public-traces.md
       - guides/editing-traces.md
       - guides/capacity.md
       - guides/cluster-capacity.md
       - guides/cluster-history.md
   - Experiments:
       - guides/python.md
-      - guides/benchmark.md
       - guides/search.md
       - guides/sweeps.md
-      - guides/reports.md
       - guides/results.md
       - guides/explain.md
       - guides/inspecting-runs.md
@@ -96,7 +97,14 @@ nav:
   - Notebooks:
       - notebooks/step-a-run.ipynb
       - notebooks/draw-your-own-figure.ipynb
+  - Rules and special cases:
+      - details/plugins.md
+      - details/job-policies.md
+      - details/public-traces.md
+      - details/benchmark.md
+      - details/reports.md
   - Python reference:
+      - reference/public-api.md
       - api/experiments.md
       - api/traces.md
       - api/reports.md
@@ -106,7 +114,6 @@ nav:
       - reference/earlier-names.md
   - Reference:
       - reference/commands.md
-      - reference/public-api.md
       - releases.md
       - reference/plugin-errors.md
       - reference/gallery.md

@@ -518,7 +518,7 @@ class Manifest(Options):
         default=(), description="Formats that an import inferred, columns it ignored, and implausible values."
     )
     warnings: tuple[ImportWarningRecord, ...] = Field(
-        default=(), description="The warnings of a Kubernetes import among the notes; traces before 0.5.0 have none."
+        default=(), description="The warnings of a Kubernetes import among the notes."
     )
     drops: dict[str, int] = Field(default_factory=dict, description="Rows of the source left out, by reason.")
     unknown_values: dict[str, int] = Field(
