@@ -14,8 +14,9 @@ from threading import Lock
 from typing import Any
 
 from ksched.cluster.scheduler.api_port import ApiServerPort
-from ksched.framework.decide.cached import is_cached
+from ksched.framework.decide.cached import Algorithm
 from ksched.framework.protocols import SHIPPED_PACKAGES
+from ksched.framework.shortcuts import Shortcut
 from ksched.objects import ObjectMeta
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.machinery.base import KubeModel, values_of
@@ -41,7 +42,7 @@ def message_observers(setup: Setup) -> Iterator[str]:
         yield "decisions take time"
     if model.instances > 1:
         yield "there are several schedulers"
-    if not is_cached(model.algorithm):
+    if model.algorithm is Algorithm.PLAIN or not Shortcut.OMITTED_WRITES.is_on():
         yield "the plain algorithm is chosen"
     yield from changed_options(setup, ("etcd", "apiserver", "controllers"))
     yield from filter(None, (feature.observes_writes() for feature in setup.features()))

@@ -26,6 +26,7 @@ from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
+from ksched.framework.shortcuts import Shortcut
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 
 if TYPE_CHECKING:
@@ -59,6 +60,7 @@ class JobLevel:
         self._store = planner.store
         self._asks_post_filters = planner.allocates and any(each.preempts_any_priority for each in frameworks)
         self._uses_caches = frameworks[0].direct_choice() is not None
+        self._skips = Shortcut.SKIPPED_PLANS.is_on()
         self._millisecond = 0
         self._plan_count = 0
         self._most_jobs = 0
@@ -159,7 +161,7 @@ class JobLevel:
         trigger.arrived.clear()
         trigger.promise = None
         has_promised = plan.only_starts or plan.blocked_priority is not None
-        if has_promised and not (reserves or has_stalled or self._asks_post_filters):
+        if self._skips and has_promised and not (reserves or has_stalled or self._asks_post_filters):
             trigger.promise = PlanPromise(planner, plan, jobs, trusts_capacity=self._uses_caches)
         if plan.changes and sees_change:
             trigger.require(PLAN)  # to offer the jobs that are left

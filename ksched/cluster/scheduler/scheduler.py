@@ -57,6 +57,7 @@ from ksched.framework.queue.entries import NO_SLOT, Place
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.quorum import coscheduling_group
 from ksched.framework.requirements import check_scheduler_count
+from ksched.framework.shortcuts import Shortcut
 from ksched.objects import Pod
 from ksched.sim.delays import Constant, Delay, Sampler
 from ksched.sim.kernel import Kernel, Timer
@@ -225,7 +226,7 @@ class Scheduler:
 
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
         """Report repeated failures to ``sink`` instead of ``on_decision``, where they can be made in bulk."""
-        if not self.recorders:
+        if Shortcut.BULK_RETRIES.is_on() and not self.recorders:
             self.retries = BulkRetries(self, self._kernel, sink)
         return self.retries
 

@@ -17,6 +17,7 @@ from ksched.framework import Cycle, Decision, Framework
 from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
+from ksched.framework.shortcuts import Shortcut
 from ksched.tables import NODE, USAGE
 from ksched.tables.arrays import Int64Array, grown
 
@@ -45,6 +46,7 @@ class Shortages:
     """
 
     def __init__(self, framework: Framework, waiting: Callable[[], int], *, has_fingerprints: bool) -> None:
+        self._is_on = Shortcut.SHORTAGES.is_on()
         self._table = framework.table
         self._objects = framework.objects
         self._nominator = framework.nominator
@@ -135,7 +137,7 @@ class Shortages:
 
     def note(self, kind: int, framework: Framework, cycle: Cycle, decision: Decision) -> None:
         """Examine the failure by which a pod has become one of a kind. PostFilter must have run."""
-        if kind in self._is_decisive:
+        if kind in self._is_decisive or not self._is_on:
             return
         pod = decision.pod
         if self._nominator.nodes() or framework.may_preempt(pod):  # this failure depends on more than the free amounts

@@ -6,7 +6,6 @@ alone; other plugins always run on all nodes.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Hashable, Iterator
 from enum import Enum
 from typing import Any
@@ -30,12 +29,10 @@ from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
-
-PLAIN_VARIABLE = "KSCHED_PLAIN"
-"""Environment variable: "1" makes every framework of the process use the plain algorithm."""
 
 
 class Algorithm(Enum):
@@ -49,7 +46,7 @@ class Algorithm(Enum):
 
 def is_cached(algorithm: Algorithm) -> bool:
     """Return whether results are to be cached; the environment variable overrides ``algorithm``."""
-    return algorithm is not Algorithm.PLAIN and os.environ.get(PLAIN_VARIABLE) != "1"
+    return algorithm is not Algorithm.PLAIN and Shortcut.SIGNATURE_CACHE.is_on()
 
 
 class CachedEvaluation(PlainEvaluation):
@@ -188,10 +185,11 @@ class CachedEvaluation(PlainEvaluation):
             self.kept.filter()  # the entry is new, see _reset_cache
         entry = self.kept
         scored = entry.score(feasible)
-        version, before = entry.table.logs[NODE].position, entry.nodes_version
-        entry.nodes_version = version
         # A signature that is seen once between two changes of the nodes would not repay the effort.
-        if entry.totals is None and version == before and feasible is entry.feasible and StateTotals.suit(entry):
+        version = entry.table.logs[NODE].position
+        needs_totals = self._cache.keeps_totals and entry.totals is None and entry.nodes_version == version
+        entry.nodes_version = version
+        if needs_totals and feasible is entry.feasible and StateTotals.suit(entry):
             entry.totals = StateTotals(entry, scored, self.plugins.verdicts)
         return self._with_uncached(scored) if self._uncached.scores else scored
 

@@ -11,6 +11,7 @@ from ksched.cluster.cluster import ClusterConfig
 from ksched.framework import Framework
 from ksched.framework.kubernetes.version import kubernetes_version
 from ksched.framework.protocols import is_shipped
+from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
 from ksched.objects import Deployment, KubeObject, Pod
 from ksched.objects.core.tolerations import NO_EXECUTE
 from ksched.objects.machinery.base import camel
@@ -60,6 +61,8 @@ def full_model_reasons(setup: Setup) -> Iterator[str]:
     """Yield the reasons why a run cannot take the direct path."""
     if setup.options.full_model:
         yield "cluster.full_model is set"
+    if not Shortcut.DIRECT_PATH.is_on():
+        yield f"{PLAIN_VARIABLE} is set"
     yield from _option_reasons(setup)
     yield from filter(None, (feature.needs_full_model() for feature in setup.features()))
     yield from _policy_reasons(setup)

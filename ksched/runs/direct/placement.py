@@ -22,6 +22,7 @@ from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
+from ksched.framework.shortcuts import Shortcut
 from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.runs.direct.pod_row import PodRow
@@ -69,7 +70,7 @@ class Placement(Dispatcher):
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
         order = first.plugins[first.profile.points["queueSort"][0].plugin.name]
-        if signs_retries(order) and not first.order_changes:  # its keys follow from the spec and the time
+        if Shortcut.QUEUE_BYPASS.is_on() and signs_retries(order) and not first.order_changes:
             scheduler.dispatcher = self
             first.pods.before_listing = self.enqueue
 
