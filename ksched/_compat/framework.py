@@ -40,8 +40,8 @@ class _Framework(Framework):
     def wanted_scores(self, entry: object, ask: Callable[[Any], CallArgs], feasible: IntArray) -> list[tuple[Any, int]]:
         """Return (plugin, weight) of the Score plugins that do not skip a pod; ``ask(plugin)`` gives (cycle, pod)."""
         nodes = NodeView(self.table, feasible)
-        scores = [(self.plugins[each.plugin.name], each.weight) for each in self.profile.points["score"]]
-        return [(plugin, weight) for plugin, weight in scores if wants_score(plugin, ask(plugin), nodes)]
+        scores = [(self.records[each.plugin.name], each.weight) for each in self.profile.points["score"]]
+        return [(p.instance, weight) for p, weight in scores if wants_score(p, ask(p.instance), nodes)]
 
     def what_if(
         self,

@@ -43,6 +43,7 @@ def check(
     from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
     from ksched.experiments.policy_names import expand_strategy
     from ksched.framework.configure import registry
+    from ksched.framework.plugin_record import read_plugin
 
     arguments = parse_arguments(args)
     if plugin in registry.SCORING_STRATEGIES:
@@ -58,7 +59,7 @@ def check(
         if warning is not None:
             typer.echo(f"warning: {warning}", err=True)
     typer.echo(f"{found.name} passes all {len(checks)} checks")
-    for note in cost_notes(found.make(arguments, where="--args")):
+    for note in cost_notes(read_plugin(found.make(arguments, where="--args"))):
         typer.echo(f"speed: {note}")
 
 

@@ -26,7 +26,8 @@ from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.mistakes import check_methods, definition, line_of, meant_methods, misspelt
-from ksched.framework.protocols import POINTS, implements
+from ksched.framework.plugin_record import PluginRecord, read_plugin
+from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter
 from ksched.tables import NodeView, PodView
 from ksched.tables.factories import make_pod, make_table
@@ -118,7 +119,7 @@ def _name(plugin: type) -> str:
     name = getattr(plugin, "name", None)
     if not isinstance(name, str) or not name:
         raise PluginContractError(f"plugin class {plugin.__qualname__} has no name", hint='write name = "MyPolicy"')
-    if not any(implements(plugin, point) for point in POINTS):
+    if not any(map(read_plugin(plugin).implements, POINTS)):
         hint = meant_methods(plugin) or f"write one of: {', '.join(POINTS.values())}"
         raise PluginContractError(f"plugin {name} implements no extension point", hint=hint)
     check_methods(plugin, name)
@@ -251,25 +252,25 @@ def printing(lines: int = 5) -> redirect_stdout[Printed]:
     return redirect_stdout(Printed(sys.stdout, lines))
 
 
-def cost_notes(plugin: object) -> Iterator[str]:
+def cost_notes(plugin: PluginRecord) -> Iterator[str]:
     """Describe the calls that a plugin's declarations keep ksched from saving, and how to allow that."""
-    points = [point for point in RETRY_POINTS if implements(plugin, point) and blocks_bulk_retries(plugin, point)]
+    points = [point for point in RETRY_POINTS if plugin.implements(point) and blocks_bulk_retries(plugin, point)]
     if points:
         remedy = "define retry_signature(self, cycle, pod) if equal pods fail alike in an unchanged cluster"
         if {"preFilter", "filter"}.issuperset(points):
             remedy = f"set node_local = True if a node's result depends only on that node and the pod, or {remedy}"
-        elif "place" in points or getattr(plugin, "order_changes", False):
+        elif "place" in points or plugin.order_changes:
             remedy = "keep the queue short"
         yield (
             f"because of {', '.join(POINTS[point] for point in points)}, each waiting pod is retried individually "
             f"after each completion: a backlog of 1,000 pods takes about 500,000 calls. To avoid that, {remedy}"
         )
-    elif implements(plugin, "filter") and is_undeclared_filter(plugin):
+    elif plugin.implements("filter") and is_undeclared_filter(plugin):
         yield (
             "each pod that filter keeps waiting is retried individually after each completion. To avoid that, "
             "set node_local = True if a node's result depends only on that node and the pod"
         )
-    if implements(plugin, "score") and not getattr(plugin, "node_local", False):
+    if plugin.implements("score") and not plugin.node_local:
         yield (
             "score is computed for all feasible nodes at each placement. If a node's score depends only on that node "
             "and the pod, set node_local = True to recompute only the nodes that changed"

@@ -25,10 +25,8 @@ from ksched.contract.snapshots import kept_state, pod_state, table_state
 from ksched.errors import InputError, KschedError, PluginError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
-from ksched.framework.protocols import has_method
 from ksched.framework.status import Status
 from ksched.tables import NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
@@ -169,7 +167,7 @@ def in_range(subject: Subject) -> Iterator[str]:
         except KschedError as error:
             yield _without_hint(error)
     # Another narrow range may be due to these small clusters, so only a run warns of it.
-    is_unscaled_share = scores.is_share and final_score_method(probe.plugin) == "score"
+    is_unscaled_share = scores.is_share and final_score_method(probe.record) == "score"
     if is_unscaled_share and (warning := scores.warning(type(probe.plugin), "score")):
         yield warning
 
@@ -342,7 +340,7 @@ def added_and_removed(subject: Subject) -> Iterator[str]:
                         table.add_pod(other, node_name)
                     else:
                         table.remove_pod(other.uid)
-                    call_plugin(probe.plugin, method, *args, other, node_name)
+                    probe.record.call(method, *args, other, node_name)
                     _, stepwise = probe.filter(args, NodeView(table))
                     recomputed = probe.answer(table, pod).filter
                 except KschedError as error:
@@ -368,12 +366,12 @@ def reserve_returns(subject: Subject) -> Iterator[str]:
             if got is not None and (method == "unreserve" or not isinstance(got, Status)):
                 expected = "None" if method == "unreserve" else "None or a Status"
                 hint = "None goes on; Status.unschedulable('why') refuses the pod"
-                yield _without_hint(wrong_answer(probe.plugin, method, got, expected, hint))
+                yield _without_hint(wrong_answer(probe.record, method, got, expected, hint))
         for method, arguments in (("pod_gone", (pod, NOW)), ("pod_ended", (pod, name, "Failed"))):
             if not probe.has(method):
                 continue
             try:
-                call_plugin(probe.plugin, method, *arguments)
+                probe.record.call(method, *arguments)
             except KschedError as error:
                 yield f"of a pod that it never placed: {_without_hint(error)}"
 
@@ -385,15 +383,15 @@ def queueing(subject: Subject) -> Iterator[str]:
     try:
         for number, (_, _, pod) in enumerate(subject.questions()):
             if probe.has("pre_enqueue"):
-                got = call_plugin(probe.plugin, "pre_enqueue", pod)
+                got = probe.record.call("pre_enqueue", pod)
                 if got is not None and not isinstance(got, Status):
                     hint = "None lets the pod into the queue; Status.unschedulable('why') keeps it out"
-                    yield _without_hint(wrong_answer(probe.plugin, "pre_enqueue", got, "None or a Status", hint))
+                    yield _without_hint(wrong_answer(probe.record, "pre_enqueue", got, "None or a Status", hint))
             if probe.has("queue_sort_key"):
-                keys.append(call_plugin(probe.plugin, "queue_sort_key", pod, number))
+                keys.append(probe.record.call("queue_sort_key", pod, number))
                 if has_nan(keys[-1]):
                     yield nan_rank_warning(type(probe.plugin), "queue_sort_key")
-                elif call_plugin(probe.plugin, "queue_sort_key", pod, number) != keys[-1]:
+                elif probe.record.call("queue_sort_key", pod, number) != keys[-1]:
                     yield "queue_sort_key answers differently about the same pod"
         sorted(keys)
     except KschedError as error:
@@ -411,7 +409,7 @@ def plans(subject: Subject) -> Iterator[str]:
         for size in (1, len(scenario.pods)):
             pods = scenario.pods[:size]
             try:
-                answers = [planned(subject.probe().plugin, table, waiting(table, pods)) for _ in range(2)]
+                answers = [planned(subject.probe().record, table, waiting(table, pods)) for _ in range(2)]
             except KschedError as error:
                 yield _without_hint(error)
                 continue
@@ -456,7 +454,7 @@ def pickling(subject: Subject) -> Iterator[str]:
 
 def job_plans(subject: Subject) -> Iterator[str]:
     """A job policy makes plans that can be carried out, and the same ones when the run is repeated."""
-    if not has_method(subject.found.cls, "plan_jobs"):
+    if not subject.found.record.implements("jobs"):
         return
     from ksched.contract.job_policies import job_decisions  # it imports the whole simulator
 

@@ -19,12 +19,11 @@ from ksched.framework.batch_plan import checked_rows
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
 from ksched.framework.decide.evaluation import PreFilterOutcome, merge
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.listers import Listers
-from ksched.framework.protocols import has_method
+from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.queue import QueuedPod
 from ksched.framework.queue_view import Batch
 from ksched.objects import KubeObject, Node, Pod
@@ -67,24 +66,25 @@ class Probe:
 
     def __init__(self, plugin: Any, objects: Listers | None = None) -> None:
         self.plugin = plugin
+        self.record = read_plugin(plugin)
         self.objects = objects if objects is not None else Listers()
-        self.node_local: bool = bool(getattr(plugin, "node_local", False))
+        self.node_local = self.record.node_local
 
     def has(self, *methods: str) -> bool:
         """Return whether the plugin has one of ``methods``."""
-        return any(has_method(self.plugin, method) for method in methods)
+        return not self.record.hooks.isdisjoint(methods)
 
     def args(self, table: NodeTable, pod: PodView) -> CallArgs:
         """Return a new cycle and the pod as the plugin may see it."""
         if self.node_local:
-            name = self.plugin.name
+            name = self.record.name
             return CallArgs(NodeLocalCycle(name), NodeLocalPod(pod, name, dict(pod.labels)))
         return CallArgs(self.cycle(table, pod), pod)
 
     def cycle(self, table: NodeTable, pod: PodView) -> Cycle:
         """Return a new cycle with access to the whole cluster."""
         cycle = Cycle(table, pod, now=NOW, seed=SEED, objects=self.objects)
-        cycle.plugin = self.plugin.name
+        cycle.plugin = self.record.name
         return cycle
 
     @np.errstate(divide="ignore", invalid="ignore")  # non-finite scores are reported by validation
@@ -103,25 +103,25 @@ class Probe:
             # Only node-local plugins are called with infeasible rows.
             chosen = view if self.node_local else NodeView(table, view.rows[passing])
             if self._wants_score(table, args, chosen):
-                raw = raw_scores_of(self.plugin, args, chosen)
+                raw = raw_scores_of(self.record, args, chosen)
                 answer.raw = dict(zip(chosen.names.tolist(), _comparable(raw), strict=True))
         return answer
 
     def _wants_score(self, table: NodeTable, args: CallArgs, nodes: NodeView) -> bool:
         if isinstance(args.cycle, NodeLocalCycle) and isinstance(args.pod, NodeLocalPod):
-            return local_wants_score(self.plugin, args.cycle, args.pod, table)
-        return wants_score(self.plugin, args, nodes)
+            return local_wants_score(self.record, args.cycle, args.pod, table)
+        return wants_score(self.record, args, nodes)
 
     def pre_filter(self, args: CallArgs) -> PreFilterOutcome | None:
         """Run PreFilter; return None if the plugin has none."""
         if not self.has("pre_filter"):
             return None
-        return merge([(self.plugin, call_plugin(self.plugin, "pre_filter", *args))])
+        return merge([(self.record, self.record.call("pre_filter", *args))])
 
     def filter(self, args: CallArgs, view: NodeView) -> tuple[np.ndarray[Any, Any], dict[str, Verdict]]:
         """Run Filter and return verdict ids (0 passes) and verdicts by node name."""
         verdicts = Verdicts()
-        encoded = verdicts.encode(self.plugin, 0, call_plugin(self.plugin, "filter", *args, view), len(view))
+        encoded = verdicts.encode(self.record, 0, self.record.call("filter", *args, view), len(view))
         codes = encoded if encoded is not None else np.zeros(len(view), dtype=np.int32)
         return codes, _by_name(view, codes, verdicts)
 
@@ -130,10 +130,10 @@ class Probe:
         """Return normalised scores of ``rows``; raise PluginError outside 0..100. None if Score is skipped."""
         args = self.args(table, pod)
         self.pre_filter(args)
-        if not self.has("score") or not len(rows) or not wants_score(self.plugin, args, NodeView(table, rows)):
+        if not self.has("score") or not len(rows) or not wants_score(self.record, args, NodeView(table, rows)):
             return None
         nodes = NodeView(table, rows)
-        scores = normalized(self.plugin, args, nodes, raw_scores_of(self.plugin, args, nodes))
+        scores = normalized(self.record, args, nodes, raw_scores_of(self.record, args, nodes))
         return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
 
     @np.errstate(divide="ignore", invalid="ignore")
@@ -141,14 +141,14 @@ class Probe:
         """Return raw scores of ``rows``."""
         args = self.args(table, pod)
         self.pre_filter(args)
-        wants_score(self.plugin, args, NodeView(table, rows))
-        scores = raw_scores_of(self.plugin, args, NodeView(table, rows))
+        wants_score(self.record, args, NodeView(table, rows))
+        scores = raw_scores_of(self.record, args, NodeView(table, rows))
         return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
 
     def signature(self, table: NodeTable, pod: PodView) -> Hashable:
         """Return the plugin's narrowed signature, or everything a node-local plugin may see of a pod."""
         if self.has("signature"):
-            key: Hashable = call_plugin(self.plugin, "signature", self.args(table, pod).pod)
+            key: Hashable = self.record.call("signature", self.args(table, pod).pod)
             return key
         return (id(pod.info), pod.priority, pod.namespace, tuple(sorted(pod.labels.items())))
 
@@ -196,13 +196,13 @@ class CachedColumns:
         stopped = outcome is not None and (outcome.status is not None or bool(outcome.skipped))
         self._verdicts = Verdicts()
         self._filter = (
-            FilterColumn(table, probe.plugin, args.pod, args.cycle, self._verdicts, 0)
+            FilterColumn(table, probe.record, args.pod, args.cycle, self._verdicts, 0)
             if probe.has("filter") and not stopped
             else None
         )
         rejected = outcome is not None and outcome.status is not None
-        scores = probe.has("score") and not rejected and wants_score(probe.plugin, args, NodeView(table))
-        self._score = ScoreColumn(table, probe.plugin, args.pod, args.cycle) if scores else None
+        scores = probe.has("score") and not rejected and wants_score(probe.record, args, NodeView(table))
+        self._score = ScoreColumn(table, probe.record, args.pod, args.cycle) if scores else None
 
     @np.errstate(divide="ignore", invalid="ignore")
     def answer(self) -> Answer:
@@ -245,10 +245,10 @@ def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
 
 
 @np.errstate(divide="ignore", invalid="ignore")
-def planned(plugin: Any, table: NodeTable, pods: Batch) -> list[int]:
+def planned(plugin: PluginRecord, table: NodeTable, pods: Batch) -> list[int]:
     """Run Place and return the planned rows; raise PluginError for an invalid plan."""
     cycle = Probe(plugin).cycle(table, pods[0])
-    return checked_rows(plugin, call_plugin(plugin, "place", cycle, pods, NodeView(table)), len(pods), table.n)
+    return checked_rows(plugin, plugin.call("place", cycle, pods, NodeView(table)), len(pods), table.n)
 
 
 TOO_LONG_S = 20.0

@@ -40,7 +40,6 @@ from ksched.framework.requirements import (
     check_group_placement,
     check_node_labels,
     check_scheduler_count,
-    declaring_plugins,
 )
 from ksched.result_directory.axes import axis_filter
 from ksched.result_directory.layout import SCHEMA_VERSION
@@ -185,8 +184,6 @@ class _Policy:
     configuration: SchedulerConfiguration
     canonical: dict[str, Any]
     hashes: dict[str, str]
-    declaring: list[Any]
-    """Instances of the plugins that declare requirements."""
 
 
 @dataclass(frozen=True)
@@ -290,7 +287,7 @@ class _Resolver:
             for profile in loaded.profiles if gangs else ():
                 check_group_placement(profile, where)
             canonical = canonical_policy(loaded)
-            policy = _Policy(source, loaded, canonical, loaded.source_hashes(), declaring_plugins(loaded.profiles))
+            policy = _Policy(source, loaded, canonical, loaded.source_hashes())
         self._policies[key] = policy
         return policy
 
@@ -327,9 +324,11 @@ class _Resolver:
             if feature.key in stored:
                 stored[feature.key] = feature.stored_options(stored[feature.key], as_written[feature.key])
         instances = options.scheduler.instances
-        check_scheduler_count(policy.declaring, instances, where=setup.where(("scheduler", "instances")))
+        check_scheduler_count(
+            policy.configuration.declarations, instances, where=setup.where(("scheduler", "instances"))
+        )
         check_node_labels(
-            policy.declaring,
+            policy.configuration.declarations,
             lambda: {key for node in setup.possible_nodes() for key in node.metadata.labels},
             where=cell.policy.where(),
         )

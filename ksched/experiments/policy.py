@@ -28,7 +28,7 @@ from ksched.errors import InputError
 from ksched.experiments.policy_names import expand_profile_name, expand_strategy
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure import configuration, registry
-from ksched.framework.protocols import POINTS, implements
+from ksched.framework.protocols import POINTS
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.feature import Setup
 from ksched.runs.run_spec import ExternalScheduler, SchedulerSource
@@ -158,7 +158,7 @@ def keeping_gangs_whole(source: SchedulerSource, *, one_per_node: bool = False) 
         plugins = written.get("plugins") or {}
         multi = plugins.get("multiPoint") or {}
         known = {one["name"] for one in multi.get("disabled") or ()} | {each.name for each in profile.plugins()}
-        keeps_gangs = any(getattr(entry.plugin.cls, "keeps_gangs", False) for entry in profile.points["permit"])
+        keeps_gangs = any(entry.plugin.record.keeps_gangs for entry in profile.points["permit"])
         needed = {GANG_PLUGIN: not keeps_gangs, ONE_PER_NODE_PLUGIN: one_per_node}
         if added := [name for name in needed if needed[name] and known.isdisjoint((name, name.rpartition(":")[2]))]:
             multi = {**multi, "enabled": [*(multi.get("enabled") or ()), *({"name": name} for name in added)]}
@@ -199,19 +199,19 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
     extra = [name for name in extra if name not in listed]
     named = dict.fromkeys([*(score or ()), *listed, *extra])
     plugins: dict[str, Any] = {"multiPoint": {"enabled": [{"name": name} for name in named]}}
-    classes = {name: registry.find(name, base=base, where=where).cls for name in named}
+    records = {name: registry.find(name, base=base, where=where).record for name in named}
     for name in fragment.filter or ():
-        if name not in (*(score or ()), *listed) and set(registry.points_of(classes[name])) <= {"preScore", "score"}:
+        if name not in (*(score or ()), *listed) and set(registry.points_of(records[name])) <= {"preScore", "score"}:
             text = f"{where}: {name} only implements Score, which is ignored under 'filter'"
             warnings.warn(f"{text}: write score: {{{name}: 1}}", stacklevel=2)
-    sorting = [name for name, cls in classes.items() if implements(cls, "queueSort")]
+    sorting = [name for name, record in records.items() if record.implements("queueSort")]
     if sorting:
         plugins["queueSort"] = {"disabled": [{"name": "*"}], "enabled": [{"name": name} for name in sorting]}
     if fragment.disable:
         plugins["multiPoint"]["disabled"] = [{"name": name} for name in fragment.disable]
     if score is not None:
         score |= {
-            name: 1 for name in listed if name not in (fragment.score or ()) and implements(classes[name], "score")
+            name: 1 for name in listed if name not in (fragment.score or ()) and records[name].implements("score")
         }
         plugins["score"] = {
             "disabled": [{"name": "*"}],

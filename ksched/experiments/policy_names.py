@@ -15,7 +15,8 @@ from ksched.framework.configure import registry
 from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.normalizers import MAX_NODE_SCORE
-from ksched.framework.protocols import implements, is_shipped
+from ksched.framework.plugin_record import read_plugin
+from ksched.framework.protocols import is_shipped
 
 DEFAULT = "default"
 DECIDING_WEIGHT = MAX_NODE_SCORE + 1
@@ -113,7 +114,7 @@ def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str
     plugins = [name for name in names if name not in SCORING_STRATEGIES]
     classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
     own = {getattr(cls, "name", None) for cls in classes.values()}
-    score = {name: 1 for name, cls in classes.items() if implements(cls, "score")}
+    score = {name: 1 for name, cls in classes.items() if read_plugin(cls).implements("score")}
     if len(score) == 1 and plugins == names:
         (name,) = score
         if tie_breaker := tie_breaker_of(classes[name]):

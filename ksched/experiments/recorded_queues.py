@@ -59,7 +59,7 @@ def _quota_plugin(names: Sequence[str], source: SchedulerSource) -> registry.Plu
             plugin = registry.find(name, base=source.base)
         except InputError:  # loading the profile reports it, unless upstream has removed the plugin
             continue
-        if getattr(plugin.cls, "has_quotas", False):
+        if plugin.record.has_quotas:
             return plugin
     return None
 

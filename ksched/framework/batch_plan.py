@@ -13,10 +13,10 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.decide.evaluation import Filtered
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.events import NODE, POD, Action, ClusterEvent, EventToRegister
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.pod_groups import GroupName
 from ksched.framework.queue import Place, QueuedPod
 from ksched.framework.queue_view import Batch
@@ -27,8 +27,6 @@ from ksched.tables.arrays import BoolArray
 if TYPE_CHECKING:
     from ksched.framework.framework import Framework
 
-BATCH_SIZE = 100
-"""Maximum pods per plan, unless the plugin sets ``batch_size``."""
 
 ROOM = (
     EventToRegister(ClusterEvent(POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)),
@@ -49,7 +47,7 @@ class _StateVersion(NamedTuple):
 class BatchPlan:
     """The latest plan of a framework, followed pod by pod."""
 
-    def __init__(self, framework: Framework, plugin: Any) -> None:
+    def __init__(self, framework: Framework, plugin: PluginRecord) -> None:
         self._framework = framework
         self.plugin = plugin
         """The Place plugin."""
@@ -120,7 +118,7 @@ class BatchPlan:
     def events(self) -> dict[str, list[EventToRegister]]:
         """Return requeueing events for left-out pods, unless the plugin also rejects pods elsewhere."""
         rejecting = ("pre_enqueue", "pre_filter", "filter", "reserve", "permit")
-        return {} if any(hasattr(self.plugin, method) for method in rejecting) else {self.plugin.name: [*ROOM]}
+        return {} if self.plugin.hooks.intersection(rejecting) else {self.plugin.name: [*ROOM]}
 
     # -- making a plan --------------------------------------------------------------------------------------
 
@@ -147,7 +145,7 @@ class BatchPlan:
         waiting = self._batch(evaluation)
         pods = Batch(waiting, cycle.time_ns, lambda pod: self._query_fitting(evaluation, pod))
         cycle.plugin = self.plugin.name
-        result = call_plugin(self.plugin, "place", cycle, pods, NodeView(table))
+        result = self.plugin.call("place", cycle, pods, NodeView(table))
         rows = checked_rows(self.plugin, result, len(pods), table.n)
         names = [table.nodes[row].name if row >= 0 else "" for row in rows]
         self._nodes = {pod.uid: name for pod, name in zip(pods.pods[1:], names[1:], strict=True)}
@@ -170,7 +168,7 @@ class BatchPlan:
             queued = QueuedPod(pod, cycle.time_ns)
             queued.attempts = cycle.attempt
         # A pod group is scheduled together, outside the queue: planning with other pods would split it.
-        size = 1 if GroupName.of(pod) is not None else getattr(self.plugin, "batch_size", BATCH_SIZE)
+        size = 1 if GroupName.of(pod) is not None else self.plugin.batch_size
         others = (one for one in queue.waiting() if self._may_be_placed(one[1], pod)) if queue is not None else ()
         return [("next", queued), *islice(others, max(size - 1, 0))]
 
@@ -208,7 +206,7 @@ class BatchPlan:
         return passes
 
 
-def checked_rows(plugin: Any, answer: Any, pods: int, nodes: int) -> list[int]:
+def checked_rows(plugin: PluginRecord, answer: Any, pods: int, nodes: int) -> list[int]:
     """Validate a Place result; raise PluginError unless it has one valid row per pod."""
     rows = np.asarray(answer)
     if rows.shape != (pods,) or rows.dtype.kind not in "iu":

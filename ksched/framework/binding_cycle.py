@@ -12,16 +12,16 @@ from typing import Any
 
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
-from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import Extenders
 from ksched.framework.jobs.node_limits import NodeLimits
 from ksched.framework.mistakes import wrong_answer
-from ksched.framework.protocols import Handle, is_shipped
+from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.protocols import Handle
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo, PodView, SpecInfo
 
-PluginsBySpec = Memo[SpecInfo, tuple[Any, ...]]
+PluginsBySpec = Memo[SpecInfo, tuple[PluginRecord, ...]]
 """The plugins of one extension point that do not skip pods of a spec: those for volumes skip most."""
 
 _MAX_PERMIT_WAIT_S = 15 * 60
@@ -34,13 +34,16 @@ class BindingCycle:
     def __init__(self, profile: Profile, plugins: Mapping[str, Any] | None = None) -> None:
         self.profile = profile
         self.plugins: dict[str, Any] = dict(plugins) if plugins is not None else profile.instances()
-        self._at: dict[str, list[Any]] = {
-            point: [self.plugins[enabled.plugin.name] for enabled in listed] for point, listed in profile.points.items()
+        self.records = profile.read_plugins(self.plugins)
+        """The hooks and declarations of the ``plugins``, by name."""
+        self.at: dict[str, list[PluginRecord]] = {
+            point: [self.records[enabled.plugin.name] for enabled in listed] for point, listed in profile.points.items()
         }
         """Plugins by extension point."""
-        self.permits, self.post_binds = bool(self._at["permit"]), bool(self._at["postBind"])
+        self.permits = bool(self.at["permit"])
+        self.post_binds = bool(self.at["postBind"])
         """Whether the profile has plugins at these points; most have none."""
-        self.shipped = frozenset(name for name, plugin in self.plugins.items() if is_shipped(plugin))
+        self.shipped = frozenset(name for name, plugin in self.records.items() if plugin.is_shipped)
         """The names of the plugins that ksched ships."""
         self.planned: Mapping[str, NodeLimits] = {}
         """By uid, where a job policy's plan wants a pod."""
@@ -49,9 +52,13 @@ class BindingCycle:
         self.extenders = Extenders(profile.extenders)
         self._extending = bool(self.extenders)
 
-    def plugins_for(self, point: str, pod: PodView) -> tuple[Any, ...]:
+    def with_hook(self, hook: str) -> list[PluginRecord]:
+        """Return the plugins that have a hook, at whichever points they are enabled."""
+        return [plugin for plugin in self.records.values() if hook in plugin.hooks]
+
+    def plugins_for(self, point: str, pod: PodView) -> tuple[PluginRecord, ...]:
         """Return the plugins of a point that do not skip pods of this spec."""
-        return tuple(plugin for plugin in self._at[point] if not always_skips(plugin, point, pod))
+        return tuple(plugin for plugin in self.at[point] if not plugin.always_skips(point, pod))
 
     def assumed(self, plugin: str, pod: PodView, node_name: str) -> PodView:
         """Return a pod as a plugin sees it from Reserve on. Shipped plugins read only the argument ``node_name``."""
@@ -64,7 +71,7 @@ class BindingCycle:
             plugins = self._reserving[pod.info] = self.plugins_for("reserve", pod)
         for plugin in plugins:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "reserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+            result = plugin.call("reserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             if result is not None and (status := failure(plugin, "reserve", result)) is not None:
                 self.unreserve(cycle, pod, node_name)
                 return status
@@ -74,10 +81,10 @@ class BindingCycle:
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Undo Reserve in reverse order; plugins may be called without a prior Reserve."""
-        for plugin in reversed(self._at["reserve"]):
-            if hasattr(plugin, "unreserve"):
+        for plugin in reversed(self.at["reserve"]):
+            if "unreserve" in plugin.hooks:
                 cycle.plugin = plugin.name
-                call_plugin(plugin, "unreserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+                plugin.call("unreserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Permit. Return None to proceed, or WAIT with the shortest timeout (at most upstream's 15 minutes).
@@ -85,9 +92,9 @@ class BindingCycle:
         Anything else rejects the pod. ``cycle.waits`` has the seconds by plugin.
         """
         waiting: Status | None = None
-        for plugin in self._at["permit"]:
+        for plugin in self.at["permit"]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "permit", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+            result = plugin.call("permit", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             status = None if result is None else failure(plugin, "permit", result)
             if status is None:
                 continue
@@ -108,7 +115,7 @@ class BindingCycle:
             plugins = self._pre_binding[pod.info] = self.plugins_for("preBind", pod)
         for plugin in plugins[cycle.pre_bound :]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "pre_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+            result = plugin.call("pre_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
             if result is not None and (status := failure(plugin, "pre_bind", result)) is not None:
                 return status
             cycle.pre_bound += 1
@@ -124,9 +131,9 @@ class BindingCycle:
             # A real extender posts the Binding itself, but it cannot reach the modelled api-server.
             handle.bind(pod, node_name)
             return None
-        for plugin in self._at["bind"]:
+        for plugin in self.at["bind"]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "bind", cycle, self.assumed(plugin.name, pod, node_name), node_name, handle)
+            result = plugin.call("bind", cycle, self.assumed(plugin.name, pod, node_name), node_name, handle)
             status = None if result is None else failure(plugin, "bind", result)
             if status is None or status.code is not Code.SKIP:
                 return status
@@ -134,12 +141,12 @@ class BindingCycle:
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Run PostBind."""
-        for plugin in self._at["postBind"]:
+        for plugin in self.at["postBind"]:
             cycle.plugin = plugin.name
-            call_plugin(plugin, "post_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+            plugin.call("post_bind", cycle, self.assumed(plugin.name, pod, node_name), node_name)
 
 
-def failure(plugin: Any, method: str, status: Any) -> Status | None:
+def failure(plugin: PluginRecord, method: str, status: Any) -> Status | None:
     """Return the status a plugin returned, None for success."""
     if status is None or (isinstance(status, Status) and status.code is Code.SUCCESS):
         return None

@@ -22,11 +22,10 @@ from ksched.framework.decide import selection
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation, is_cached
 from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Found, Scored, ScoresOfRows, counts_of
-from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
+from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.framework.decide.uncached import with_dormancy
 from ksched.framework.decide.verdicts import PASSES, Rejection, Verdict, Verdicts
 from ksched.framework.decide.verification import NodeLocalCheck
 from ksched.framework.decisions import Decision, Outcome, Ranking, Tally
@@ -38,7 +37,7 @@ from ksched.framework.plugin_watch import observed_sort_key
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure
 from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_everywhere
-from ksched.framework.protocols import PostFilterResult, has_method, is_shipped
+from ksched.framework.protocols import PostFilterResult
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.served_resources import ServedResources
 from ksched.framework.status import Code, Status
@@ -85,9 +84,8 @@ class Framework(BindingCycle):
         self.objects = objects if objects is not None else Listers()
         self.pods = pods if pods is not None else OtherPodsView(table)
         """The plugins' view of other pods."""
-        for plugin in self.plugins.values():
-            if has_method(plugin, "observe"):
-                call_plugin(plugin, "observe", self.objects)
+        for plugin in self.with_hook("observe"):
+            plugin.call("observe", self.objects)
         if profile.features.extended_resources_from_devices and table.served is None:
             table.served = ServedResources(table, self.objects)
         self.nominator = nominator if nominator is not None else Nominator(table)
@@ -97,9 +95,9 @@ class Framework(BindingCycle):
         self.deciding = self._deciding_plugins()
         """The plugins that filter and score."""
         self._start_cache()
-        self.preempts_any_priority = not all(getattr(p, "skips_hopeless_groups", False) for p in self._at["postFilter"])
+        self.preempts_any_priority = not all(p.skips_hopeless_groups for p in self.at["postFilter"])
         """Whether a PostFilter plugin may act although no pod of lower priority runs."""
-        placing = self._at["place"]
+        placing = self.at["place"]
         self.plan = BatchPlan(self, placing[0]) if placing else None
         """The plan of the Place plugin, if there is one."""
         self.explains = True
@@ -107,12 +105,12 @@ class Framework(BindingCycle):
         self._searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
         self._check: NodeLocalCheck | None = None
         self._enqueuing: PluginsBySpec = Memo()
-        sorter = self._at["queueSort"][0]
-        self.queue_sort_key: Callable[[PodView, int], Any] = partial(call_plugin, sorter, "queue_sort_key")
+        sorter = self.at["queueSort"][0]
+        self.queue_sort_key: Callable[[PodView, int], Any] = partial(sorter.call, "queue_sort_key")
         """The active queue's key: smallest first."""
-        if not is_shipped(sorter):
+        if not sorter.is_shipped:
             self.queue_sort_key = partial(observed_sort_key, sorter, self.queue_sort_key)
-        self.order_changes = bool(getattr(sorter, "order_changes", False))
+        self.order_changes = sorter.order_changes
         """Whether keys change while pods wait."""
 
     def _start_cache(self) -> None:
@@ -123,21 +121,20 @@ class Framework(BindingCycle):
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
 
     def _deciding_plugins(self) -> DecidingPlugins:
-        scores = [(self.plugins[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
+        scores = [(self.records[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
         return DecidingPlugins(
             self.table,
-            self._at["preFilter"],
-            list(enumerate(self._at["filter"])),
-            sorted(scores, key=lambda score: not getattr(score[0], "node_local", False)),
+            self.at["preFilter"],
+            list(enumerate(self.at["filter"])),
+            sorted(scores, key=lambda score: not score[0].node_local),
             self.verdicts,
-            frozenset(name for name, plugin in self.plugins.items() if getattr(plugin, "node_local", False)),
+            frozenset(name for name, plugin in self.records.items() if plugin.node_local),
         )
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None:
         """Pass the workload's typical pods to plugins; call before the first pod is scheduled."""
-        for plugin in self.plugins.values():
-            if hasattr(plugin, "expect"):
-                call_plugin(plugin, "expect", pods)
+        for plugin in self.with_hook("expect"):
+            plugin.call("expect", pods)
 
     def verify_node_local(self) -> None:
         """Let :meth:`schedule` test the declarations of the user's plugins now and then, and raise NotNodeLocal."""
@@ -236,11 +233,6 @@ class Framework(BindingCycle):
     def direct_choice(self) -> DirectChoice | None:
         """Return a quicker way to choose nodes for the present cache, if the profile searches all nodes."""
         return DirectChoice(self, self._cache, self._check) if self._cache is not None and self._searches_all else None
-
-    def is_dormant(self, plugin: Any, pod: PodView) -> bool:
-        """Return whether a plugin declares that nothing in the cluster makes it act on pods of this signature."""
-        contents = self.objects.kinds_seen, self.table.counts.any_terms
-        return plugin in with_dormancy(self.deciding) and bool(call_plugin(plugin, "is_dormant", pod, *contents))
 
     def _conclude(self, decision: Decision, evaluation: Evaluation, found: Found, top: int) -> Decision:
         """Complete a decision after one search of all nodes."""
@@ -424,13 +416,13 @@ class Framework(BindingCycle):
         Plugins run until one succeeds or reports the pod as unresolvable (upstream: RunPostFilterPlugins). An ERROR
         status indicates a failure.
         """
-        plugins = self._at["postFilter"]
+        plugins = self.at["postFilter"]
         nominated: str | None = None
         reasons: list[str] = []
         helper = self.preemption_helper(cycle, pod) if plugins and self.table.n else None
         for plugin in plugins if helper is not None else ():
             cycle.plugin = plugin.name
-            returned = call_plugin(plugin, "post_filter", cycle, pod, helper)
+            returned = plugin.call("post_filter", cycle, pod, helper)
             result = returned if isinstance(returned, PostFilterResult) else PostFilterResult(returned)
             status = result.status
             if status is None or status.code is not Code.UNSCHEDULABLE or len(plugins) == 1:
@@ -491,7 +483,7 @@ class Framework(BindingCycle):
         if plugins is None:
             plugins = self._enqueuing[pod.info] = self.plugins_for("preEnqueue", pod)
         for plugin in plugins:
-            status = call_plugin(plugin, "pre_enqueue", pod)
+            status = plugin.call("pre_enqueue", pod)
             if status is not None and (status := failure(plugin, "pre_enqueue", status)) is not None:
                 return status
         return None
@@ -503,8 +495,8 @@ class Framework(BindingCycle):
     def events(self) -> dict[str, list[EventToRegister]]:
         """Return the requeueing events that each plugin registers."""
         results = {
-            name: list(call_plugin(plugin, "events_to_register"))
-            for name, plugin in self.plugins.items()
-            if hasattr(plugin, "events_to_register")
+            name: list(plugin.call("events_to_register"))
+            for name, plugin in self.records.items()
+            if "events_to_register" in plugin.hooks
         }
         return results if self.plan is None else self.plan.events() | results

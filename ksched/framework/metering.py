@@ -12,9 +12,11 @@ from functools import wraps
 from time import perf_counter_ns
 from typing import Any
 
+from ksched.framework.cycle import NodeLocalCycle
 from ksched.framework.decide.selection import nodes_to_find
 from ksched.framework.decisions import Decision
 from ksched.framework.framework import Framework
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import POINTS
 from ksched.tables import NodeView
 
@@ -32,9 +34,8 @@ METHODS = {method: point for point, method in POINTS.items()} | {
 def override_methods(plugin: Any, methods: Mapping[str, Callable[..., Any]]) -> None:
     """Give a plugin instance a subclass with these methods."""
     cls = type(plugin)
-    kept = {"is_dormant": cls.is_dormant} if "is_dormant" in vars(cls) else {}  # not inherited
     # A subclass without attributes of its own has the same layout, so a living instance can be given it.
-    plugin.__class__ = type(cls.__name__, (cls,), {"__slots__": (), "__module__": cls.__module__, **methods, **kept})
+    plugin.__class__ = type(cls.__name__, (cls,), {"__slots__": (), "__module__": cls.__module__, **methods})
 
 
 @dataclass(slots=True)
@@ -61,17 +62,17 @@ class Meter:
         self._cells: dict[tuple[str, str], PluginMeter] = {}
         self._inner_ns: list[int] = []
         """For each call in progress, outermost first, the time of the plugin calls inside it."""
-        for plugin in framework.plugins.values():
+        for plugin in framework.records.values():
             self._measure(plugin)
 
-    def _measure(self, plugin: Any) -> None:
-        cls = type(plugin)
+    def _measure(self, plugin: PluginRecord) -> None:
+        cls = plugin.cls
         methods = {
             method: self._timed(getattr(cls, method), self._cell(plugin.name, point))
             for method, point in METHODS.items()
-            if callable(getattr(cls, method, None))
+            if method in plugin.hooks and hasattr(cls, method)
         }
-        override_methods(plugin, methods)
+        override_methods(plugin.instance, methods)
 
     def _cell(self, plugin: str, point: str) -> PluginMeter:
         return self._cells.setdefault((plugin, point), PluginMeter(plugin, point))
@@ -94,7 +95,7 @@ class Meter:
                 if args and isinstance(args[-1], NodeView):
                     cell.rows += len(args[-1])
                     # A cached column calls with a node-local cycle; what-ifs do too, from inside another plugin.
-                    if getattr(args[0], "node_local", False) and not inner:
+                    if isinstance(args[0], NodeLocalCycle) and not inner:
                         cell.computed += len(args[-1])
 
         return timed

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
 from types import CodeType, FunctionType, GeneratorType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -23,6 +23,9 @@ from ksched.framework.cycle import NodeLocalPod
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
+
+if TYPE_CHECKING:
+    from ksched.framework.plugin_record import PluginRecord
 
 _DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args"}
 """Attributes that a plugin may declare, keyed by :func:`_plain`."""
@@ -185,7 +188,7 @@ def _wrong_parameters(function: FunctionType, wanted: tuple[str, ...]) -> str | 
     return None
 
 
-def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: BaseException) -> PluginError:
+def plugin_error(plugin: PluginRecord, method: str, args: tuple[Any, ...], error: BaseException) -> PluginError:
     """Build the error for a plugin whose ``method(*args)`` raised ``error``."""
     pod = next((arg for arg in args if isinstance(arg, PodView)), None)
     of_pod = f" for pod {pod.key}" if pod is not None and not isinstance(pod, NodeLocalPod) else ""
@@ -195,11 +198,11 @@ def plugin_error(plugin: Any, method: str, args: tuple[Any, ...], error: BaseExc
     )
 
 
-def _last_line(plugin: Any, error: BaseException) -> str:
+def _last_line(plugin: PluginRecord, error: BaseException) -> str:
     """Return the innermost traceback location in the file or notebook cell of the plugin's class."""
-    codes = (getattr(inspect.unwrap(one), "__code__", None) for one in vars(type(plugin)).values() if callable(one))
+    codes = (getattr(inspect.unwrap(one), "__code__", None) for one in vars(plugin.cls).values() if callable(one))
     files = {code.co_filename for code in codes if code is not None}
-    files.add(getattr(sys.modules.get(type(plugin).__module__), "__file__", None))
+    files.add(getattr(sys.modules.get(plugin.cls.__module__), "__file__", None))
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in files]
     return f" ({Path(frames[-1].filename).name}:{frames[-1].lineno})" if frames else ""
 
@@ -234,11 +237,11 @@ def _hint(error: BaseException, method: str) -> str | None:
     return None
 
 
-def wrong_answer(plugin: Any, method: str, got: Any, expected: str, otherwise: str) -> PluginError:
+def wrong_answer(plugin: PluginRecord, method: str, got: Any, expected: str, otherwise: str) -> PluginError:
     """Build the error for an invalid return value ``got``; ``otherwise`` is the fallback hint."""
     shown = f"{got.dtype}{list(got.shape)}" if isinstance(got, np.ndarray) else type(got).__name__
     return PluginError(
-        f"plugin {plugin.name}: {method} returned {shown}, expected {expected}{line_of(type(plugin), method)}",
+        f"plugin {plugin.name}: {method} returned {shown}, expected {expected}{line_of(plugin.cls, method)}",
         hint=_array_hint(got, expected) or otherwise,
     )
 

@@ -14,8 +14,9 @@ import numpy as np
 from ksched.errors import PluginError
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
-from ksched.framework.decide.invoke import call_plugin, raw_scores
+from ksched.framework.decide.invoke import raw_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.pod_groups import PodGroupAssignments, PodGroupInfo
 from ksched.framework.status import Status
 from ksched.tables.arrays import BoolArray
@@ -24,7 +25,7 @@ from ksched.tables.arrays import BoolArray
 class Placements:
     """The PlacementGenerate and PlacementScore plugins of a profile. ``plugins`` by name."""
 
-    def __init__(self, profile: Profile, plugins: Mapping[str, Any]) -> None:
+    def __init__(self, profile: Profile, plugins: Mapping[str, PluginRecord]) -> None:
         self._generators = [plugins[enabled.plugin.name] for enabled in profile.points["placementGenerate"]]
         self._scorers = [(plugins[e.plugin.name], e.weight) for e in profile.points["placementScore"]]
 
@@ -35,7 +36,7 @@ class Placements:
         (plugin,) = self._generators
         nodes = cycle.cluster
         cycle.plugin = plugin.name
-        found: Mapping[str, BoolArray] = call_plugin(plugin, "generate_placements", cycle, group, nodes)
+        found: Mapping[str, BoolArray] = plugin.call("generate_placements", cycle, group, nodes)
         if isinstance(found, Status):
             return found.by(plugin.name)
         if not found:
@@ -47,9 +48,9 @@ class Placements:
         totals = np.zeros(len(ways), dtype=np.int64)
         for plugin, weight in self._scorers if len(ways) > 1 else ():
             cycle.plugin = plugin.name
-            scores = np.array([call_plugin(plugin, "score_placement", cycle, group, way) for way in ways])
-            if hasattr(plugin, "normalize_placement_score"):
-                scores = call_plugin(plugin, "normalize_placement_score", cycle, group, scores)
+            scores = np.array([plugin.call("score_placement", cycle, group, way) for way in ways])
+            if "normalize_placement_score" in plugin.hooks:
+                scores = plugin.call("normalize_placement_score", cycle, group, scores)
             scores = raw_scores(plugin, scores, len(ways), "score_placement")
             _check(plugin, scores, ways)
             totals += weight * scores.astype(np.int64)
@@ -58,7 +59,7 @@ class Placements:
         return int(tied[cycle.random() % len(tied)])
 
 
-def _check(plugin: Any, scores: Any, ways: Sequence[PodGroupAssignments]) -> None:
+def _check(plugin: PluginRecord, scores: Any, ways: Sequence[PodGroupAssignments]) -> None:
     outside = ~((scores >= 0) & (scores <= MAX_NODE_SCORE))
     if outside.any():
         place = int(outside.nonzero()[0][0])

@@ -11,7 +11,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.framework.mistakes import line_of, misspelt
-from ksched.framework.protocols import is_shipped
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import UnknownNames
@@ -65,16 +65,16 @@ class ScoreRange:
 class PluginWatch:
     """What has been observed of the plugins that ksched does not ship."""
 
-    def __init__(self, plugins: Iterable[Any]) -> None:
+    def __init__(self, plugins: Iterable[PluginRecord]) -> None:
         self._classes: dict[str, type] = {}
         self.narrow_scores: dict[tuple[str, str], ScoreRange] = {}
         """By plugin and method. A range is dropped once it is wide, so a correct plugin costs one lookup per call."""
         self.nan_ranks: dict[str, str] = {}
         """The warning for each plugin that has ranked a job or pod as NaN."""
         for plugin in plugins:
-            if is_shipped(plugin):
+            if plugin.is_shipped:
                 continue
-            self._classes[plugin.name] = plugin if isinstance(plugin, type) else type(plugin)
+            self._classes[plugin.name] = plugin.cls
             if (method := final_score_method(plugin)) is not None:
                 self.narrow_scores[plugin.name, method] = ScoreRange()
 
@@ -95,8 +95,8 @@ _watch: PluginWatch | None = None
 
 
 @contextmanager
-def watching_plugins(plugins: Iterable[Any] = ()) -> Iterator[PluginWatch]:
-    """Observe the scores of ``plugins`` (instances or classes), and all ranks."""
+def watching_plugins(plugins: Iterable[PluginRecord] = ()) -> Iterator[PluginWatch]:
+    """Observe the scores of ``plugins``, and all ranks."""
     global _watch
     outer = _watch
     _watch = PluginWatch(plugins)
@@ -109,18 +109,18 @@ def watching_plugins(plugins: Iterable[Any] = ()) -> Iterator[PluginWatch]:
 def unknown_names_of(profiles: Iterable[Profile]) -> UnknownNames:
     """Return the context that notes what the plugins of ``profiles`` read and the input may lack."""
     plugins = [plugin for profile in profiles for plugin in profile.plugins()]
-    has_user_code = not all(is_shipped(plugin.cls) for plugin in plugins)
+    has_user_code = not all(plugin.record.is_shipped for plugin in plugins)
     return UnknownNames((plugin.name for plugin in plugins), has_user_code=has_user_code)
 
 
-def final_score_method(plugin: Any) -> str | None:
+def final_score_method(plugin: PluginRecord) -> str | None:
     """Name the method whose results are cut to whole numbers; None if a declared normaliser scales them first."""
-    if getattr(plugin, "normalizer", None) is not None:
+    if plugin.normalizer is not None:
         return None
-    return "normalize_score" if hasattr(plugin, "normalize_score") else "score"
+    return "normalize_score" if "normalize_score" in plugin.hooks else "score"
 
 
-def observe_scores(plugin: Any, method: str, scores: AnyArray) -> None:
+def observe_scores(plugin: PluginRecord, method: str, scores: AnyArray) -> None:
     """Record the scores that a method returned."""
     if _watch is None or not _watch.narrow_scores:
         return
@@ -131,16 +131,18 @@ def observe_scores(plugin: Any, method: str, scores: AnyArray) -> None:
             del _watch.narrow_scores[plugin.name, method]
 
 
-def observe_rank(plugin: Any, method: str, rank: object) -> None:
+def observe_rank(policy: Any, method: str, rank: object) -> None:
     """Record the sort key that a method returned."""
-    if _watch is not None and has_nan(rank) and plugin.name not in _watch.nan_ranks:
-        _watch.nan_ranks[plugin.name] = nan_rank_warning(type(plugin), method)
+    if _watch is not None and has_nan(rank) and policy.name not in _watch.nan_ranks:
+        _watch.nan_ranks[policy.name] = nan_rank_warning(type(policy), method)
 
 
-def observed_sort_key(plugin: Any, sort_key: Callable[[PodView, int], Any], pod: PodView, queued_at: int) -> Any:
+def observed_sort_key(
+    plugin: PluginRecord, sort_key: Callable[[PodView, int], Any], pod: PodView, queued_at: int
+) -> Any:
     """Return a pod's key in the scheduling queue, and record it."""
     key = sort_key(pod, queued_at)
-    observe_rank(plugin, "queue_sort_key", key)
+    observe_rank(plugin.instance, "queue_sort_key", key)
     return key
 
 

@@ -16,6 +16,7 @@ depends on that row and on the pod's signature alone; such a plugin's results ar
 refuse what would break the promise. It may keep a :class:`~ksched.tables.Memo`, whose results follow from their keys
 alone. Without it a plugin is called for every pod, which is slower but always correct.
 
+Declarations such as ``node_local`` and ``normalizer`` are read once, right after the constructor has run.
 A class with ``only_gangs = True`` promises that its hooks do nothing for a pod that is in no gang, so they may be left
 out for such pods. Subclasses do not inherit the promise. A Permit plugin with ``keeps_gangs = True`` takes the place of
 Coscheduling, which an experiment otherwise adds for the gangs of its trace.
@@ -604,11 +605,6 @@ JOB_STAGES = ("admit", "topology", "allocate", "backfill")
 _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
-def job_stage(policy: object) -> str:
-    """Return when a job policy (class or instance) runs among the others."""
-    return getattr(policy, "job_stage", "allocate")
-
-
 def retired(method: _Method) -> _Method:
     """Mark a hook that remains only for subclasses to call: it does not enable its extension point."""
     vars(method)["is_retired"] = True
@@ -626,21 +622,6 @@ SHIPPED_PACKAGES = ("ksched", "ksched_plugins")
 def is_shipped(plugin: object) -> bool:
     """Return whether ksched ships a plugin or its class. A user's subclass is not shipped."""
     return (plugin if isinstance(plugin, type) else type(plugin)).__module__.partition(".")[0] in SHIPPED_PACKAGES
-
-
-def is_resource_filter(plugin: object) -> bool:
-    """Return whether a filter is known to reject exactly the nodes that lack its ``required_resources``."""
-    return is_shipped(plugin) and hasattr(plugin, "required_resources")
-
-
-def declares(plugin: object, promise: str) -> bool:
-    """Return whether a plugin's own class sets a flag to true. A subclass may break a promise, so none is inherited."""
-    return promise in vars(type(plugin)) and bool(getattr(plugin, promise))
-
-
-def serves_only_gangs(plugin: object) -> bool:
-    """Return whether a plugin's own class declares that its hooks do nothing for a pod that is in no gang."""
-    return declares(plugin, "only_gangs")
 
 
 def has_method(plugin: object, method: str) -> bool:
@@ -670,8 +651,3 @@ def weak_cache(function: Callable[[Any], _Result]) -> Callable[[Any], _Result]:
 def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the names of a method's parameters after ``self``."""
     return tuple(inspect.signature(function).parameters)[1:]
-
-
-def implements(plugin: object, point: str) -> bool:
-    """Return whether a plugin (class or instance) takes part in an extension point."""
-    return has_method(plugin, POINTS[point])

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.framework.configure.profile import Profile
-from ksched.framework.protocols import has_method
+from ksched.framework.plugin_record import PluginRecord
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
 
 
-def check_scheduler_count(plugins: Iterable[Any], instances: int, *, where: str | None = None) -> None:
+def check_scheduler_count(plugins: Iterable[PluginRecord], instances: int, *, where: str | None = None) -> None:
     """Raise InputError if several schedulers would each keep their own copy of a plugin's cluster-wide state."""
     for plugin in plugins:
-        if instances > 1 and getattr(plugin, "cluster_wide_state", has_method(plugin, "plan_jobs")):
+        is_cluster_wide = plugin.cluster_wide_state
+        if is_cluster_wide is None:
+            is_cluster_wide = plugin.implements("jobs")
+        if instances > 1 and is_cluster_wide:
             raise InputError(
                 f"plugin {plugin.name} keeps state for the whole cluster, but with scheduler.instances: {instances} "
                 "each scheduler would apply it to its own pods only",
@@ -24,10 +26,10 @@ def check_scheduler_count(plugins: Iterable[Any], instances: int, *, where: str 
             )
 
 
-def check_node_labels(plugins: Iterable[Any], labels: Callable[[], Collection[str]], *, where: str) -> None:
+def check_node_labels(plugins: Iterable[PluginRecord], labels: Callable[[], Collection[str]], *, where: str) -> None:
     """Raise InputError if a plugin requires a label that no node has; ``labels`` returns the keys that nodes have."""
     for plugin in plugins:
-        for key in getattr(plugin, "required_node_labels", ()):
+        for key in plugin.required_node_labels:
             check_node_label(f"plugin {plugin.name}", key, labels(), where=where)
 
 
@@ -46,20 +48,10 @@ def check_node_label(user: str, key: str, known: Collection[str], *, where: str)
         )
 
 
-def declaring_plugins(profiles: Sequence[Profile]) -> list[Any]:
-    """Instantiate the plugins that declare requirements, which may depend on their arguments."""
-    return [
-        plugin.make(profile.args.get(plugin.name), features=profile.features)
-        for profile in profiles
-        for plugin in profile.plugins()
-        if any(hasattr(plugin.cls, name) for name in ("cluster_wide_state", "required_node_labels", "plan_jobs"))
-    ]
-
-
 def check_group_placement(profile: Profile, where: str) -> None:
     """Raise InputError if the profile has a placement generator that would never be called for a trace's gangs."""
     has_group_cycles = profile.features.pod_groups and any(
-        has_method(plugin.cls, "placement_feasible") for plugin in profile.plugins()
+        "placement_feasible" in plugin.record.hooks for plugin in profile.plugins()
     )
     generators = profile.points["placementGenerate"]
     if generators and not has_group_cycles:

@@ -7,13 +7,12 @@ Here node-local ones need not, since they see the spec and the labels alone, nor
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import DecidingPlugins
-from ksched.framework.decide.invoke import always_skips, call_plugin
 from ksched.framework.decide.plain import always_filters
-from ksched.framework.protocols import has_method
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import Memo, PodView
 
 if TYPE_CHECKING:
@@ -31,37 +30,32 @@ def sign_pod(plugins: DecidingPlugins, pod: PodView) -> Hashable | None:
     for name, plugin in (filtering | scoring).items():
         if name in plugins.node_local:
             continue
-        if has_method(plugin, "sign_pod"):
-            fragment = call_plugin(plugin, "sign_pod", pod)
+        if "sign_pod" in plugin.hooks:
+            fragment = plugin.call("sign_pod", pod)
             if fragment is None:
                 return None
             fragments.append(fragment)
         elif not (
-            (name not in filtering or always_skips(plugin, "preFilter", pod))
-            and (name not in scoring or always_skips(plugin, "preScore", pod))
+            (name not in filtering or plugin.always_skips("preFilter", pod))
+            and (name not in scoring or plugin.always_skips("preScore", pod))
         ):
             return None
     return (pod.info, pod.namespace, pod.label_key, *fragments)
 
 
-def signs_retries(plugin: object) -> bool:
-    """Return whether a plugin has a ``retry_signature`` that covers it. An inherited one does not cover a subclass."""
-    return "retry_signature" in vars(type(plugin)) and has_method(plugin, "retry_signature")
-
-
-def is_undeclared_filter(plugin: object) -> bool:
+def is_undeclared_filter(plugin: PluginRecord) -> bool:
     """Return whether a Filter plugin promises nothing of its results, but is called only when a node reaches it."""
-    is_declared = signs_retries(plugin) or getattr(plugin, "node_local", False)
-    return not (is_declared or hasattr(plugin, "pre_filter") or always_filters(plugin))
+    is_declared = "retry_signature" in plugin.hooks or plugin.node_local
+    return not (is_declared or "pre_filter" in plugin.hooks or always_filters(plugin))
 
 
-def blocks_bulk_retries(plugin: object, point: str) -> bool:
+def blocks_bulk_retries(plugin: PluginRecord, point: str) -> bool:
     """Return whether a plugin must be called at one of the ``RETRY_POINTS`` for each attempt that it does not skip."""
-    if point == "place" or (point == "queueSort" and getattr(plugin, "order_changes", False)):
+    if point == "place" or (point == "queueSort" and plugin.order_changes):
         return True
     if point == "filter" and is_undeclared_filter(plugin):
         return False
-    return not (signs_retries(plugin) or (point in ("preFilter", "filter") and getattr(plugin, "node_local", False)))
+    return not ("retry_signature" in plugin.hooks or (point in ("preFilter", "filter") and plugin.node_local))
 
 
 class RetrySigner:
@@ -73,7 +67,7 @@ class RetrySigner:
 
     def __init__(self, framework: Framework) -> None:
         self._framework = framework
-        self._signing = tuple(filter(signs_retries, framework.plugins.values()))
+        self._signing = framework.with_hook("retry_signature")
         self._blocking = tuple(_blocking_plugins(framework))
         self._can_sign: Memo[Hashable, bool] = Memo()
         undeclared = [
@@ -81,8 +75,8 @@ class RetrySigner:
         ]
         self.undeclared = frozenset(name for _, name in undeclared)
         self._first_undeclared = min((order for order, _ in undeclared), default=None)
-        judging = [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
-        self._signs_groups = all(map(signs_retries, judging)) and not framework.profile.points["placementGenerate"]
+        judging = framework.with_hook("placement_feasible")
+        self._signs_groups = set(judging) <= set(self._signing) and not framework.profile.points["placementGenerate"]
 
     def sign(self, cycle: Cycle, pod: PodView, *, as_group: bool = False) -> Hashable | None:
         """Return the retry signature of a pod that has just failed, or None if it has none."""
@@ -94,7 +88,7 @@ class RetrySigner:
             self._can_sign[key] = not self._framework.profile.extenders and self._avoids_blocking_plugins(pod)
         if not self._can_sign[key]:
             return None
-        fragments = [call_plugin(plugin, "retry_signature", cycle, pod) for plugin in self._signing]
+        fragments = [plugin.call("retry_signature", cycle, pod) for plugin in self._signing]
         return None if None in fragments else (key, *fragments)
 
     def _reaches_undeclared(self, cycle: Cycle) -> bool:
@@ -105,16 +99,14 @@ class RetrySigner:
 
     def _avoids_blocking_plugins(self, pod: PodView) -> bool:
         return all(
-            point in ("preEnqueue", "preFilter") and always_skips(plugin, point, pod)
-            for plugin, point in self._blocking
+            point in ("preEnqueue", "preFilter") and plugin.always_skips(point, pod) for plugin, point in self._blocking
         )
 
 
-def _blocking_plugins(framework: Framework) -> Iterator[tuple[Any, str]]:
+def _blocking_plugins(framework: Framework) -> Iterator[tuple[PluginRecord, str]]:
     """Yield the plugins that block bulk retries, each with the point at which it could skip a pod."""
     pre_filters = {enabled.plugin.name for enabled in framework.profile.points["preFilter"]}
     for point in RETRY_POINTS:
-        for enabled in framework.profile.points[point]:
-            plugin = framework.plugins[enabled.plugin.name]
+        for plugin in framework.at[point]:
             if blocks_bulk_retries(plugin, point):
                 yield plugin, "preFilter" if point == "filter" and plugin.name in pre_filters else point

@@ -13,7 +13,6 @@ from ksched.errors import InputError
 from ksched.framework import JobTable
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.job_choice import CLUSTER_COLUMNS, JOB_COLUMNS, WINDOW, Choice, JobChooser, is_valid
-from ksched.framework.protocols import job_stage
 from ksched.gym.base import CALLER, EpisodeEnv, Episodes, PausedRun, State
 from ksched.gym.rewards import WAITING, Step
 from ksched.runs.run_spec import RunSpec
@@ -45,7 +44,7 @@ class _JobRun(PausedRun):
         if not simulation.recorder.keeps_decisions:
             simulation.scheduler.omit_explanations()
         assert simulation.scheduler.jobs is not None
-        agent = simulation.scheduler.jobs.planner.policies[-1]
+        agent = simulation.scheduler.jobs.planner.policies[-1].instance
         agent.window, agent.ask = window, lambda question: self._greenlet.parent.switch(question)
         self._resume()
 
@@ -76,7 +75,7 @@ class _JobRun(PausedRun):
     def observe_at_horizon(self) -> State:
         assert self.simulation.scheduler.jobs is not None
         planner = self.simulation.scheduler.jobs.planner
-        agent: Agent = planner.policies[-1]
+        agent: Agent = planner.policies[-1].instance
         agent.ask = lambda question: None
         with planner.plugin_values.paused():
             plan, jobs = planner.plan(self._kernel.now)  # admission policies decide which jobs the agent sees
@@ -159,6 +158,6 @@ def _check_run(run: RunSpec) -> None:
         raise InputError(f"jobs do not wait in the replay mode {run.trace['mode']}", where=CALLER, hint=hint)
     for profile in run.scheduler.load().profiles:
         for plugin in (enabled.plugin for enabled in profile.points["jobs"]):
-            if job_stage(plugin.cls) in ("allocate", "backfill"):
+            if plugin.record.job_stage in ("allocate", "backfill"):
                 hint = "give a placement policy, such as BestFit"
                 raise InputError(f"the agent and {plugin.name} would both start jobs", where=CALLER, hint=hint)

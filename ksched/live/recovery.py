@@ -27,7 +27,8 @@ from ksched.framework.events import OnlyPods, QueueingHint
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.metering import override_methods
 from ksched.framework.mistakes import plugin_error
-from ksched.framework.protocols import Handle, has_method
+from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.protocols import Handle
 from ksched.live.diagnostics import describe
 from ksched.live.parsing import UNUSABLE
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
@@ -49,10 +50,9 @@ class RecoveringFramework(Framework):
         self._deferred: dict[str, Status] = {}
         """By uid: an error from a call that cannot fail the pod. Its next scheduling or binding cycle does."""
         self.queue_sort_key = partial(self._sort_key, self.queue_sort_key)
-        for plugin in self.plugins.values():
-            cls = type(plugin)
-            if hooks := [name for name in _NOTIFICATIONS if has_method(plugin, name)]:
-                override_methods(plugin, {name: self._logging(getattr(plugin, name), cls, name) for name in hooks})
+        for plugin in self.records.values():
+            if hooks := plugin.hooks.intersection(_NOTIFICATIONS):
+                override_methods(plugin.instance, {name: self._logging(plugin, name) for name in hooks})
 
     def recover(self, error: Exception) -> Status:
         """Log an exception and return it as a status."""
@@ -67,9 +67,11 @@ class RecoveringFramework(Framework):
         """Drop the cached filter and score results, which keep the specs of past pods alive."""
         self._start_cache()
 
-    def _logging(self, bound: Callable[..., Any], cls: type, name: str) -> Callable[..., None]:
-        @wraps(getattr(cls, name))  # some hooks are recognized by their parameter names
-        def call(plugin: Any, *args: Any) -> None:
+    def _logging(self, plugin: PluginRecord, name: str) -> Callable[..., None]:
+        bound = getattr(plugin.instance, name)
+
+        @wraps(getattr(plugin.cls, name))  # some hooks are recognized by their parameter names
+        def call(instance: Any, *args: Any) -> None:
             try:
                 bound(*args)
             except Exception as error:

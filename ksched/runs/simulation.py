@@ -22,6 +22,7 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.jobs.confirmed_starts import ForgottenStart
 from ksched.framework.metering import Meter
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.plugin_values import PluginValues
 from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects.wellknown import ESTIMATED_RUN
@@ -262,11 +263,11 @@ class Simulation:
         horizon = self._driver.options.get("horizon")
         return self.is_over and horizon is not None and self.cluster.kernel.now >= horizon
 
-    def plugins(self) -> Iterator[Any]:
-        """Yield the plugin instances of all schedulers and profiles."""
+    def plugins(self) -> Iterator[PluginRecord]:
+        """Yield the plugins of all schedulers and profiles."""
         for scheduler in self.cluster.schedulers:
             for framework in scheduler.frameworks.values():
-                yield from framework.plugins.values()
+                yield from framework.records.values()
 
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""

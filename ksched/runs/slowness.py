@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ksched.framework import Framework
 from ksched.framework.decide.cached import is_cached
-from ksched.framework.protocols import POINTS, is_shipped
+from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, RetrySigner, blocks_bulk_retries
 from ksched.runs.builder import AssembledCluster
 
@@ -29,9 +29,8 @@ def slowness_warnings(cluster: AssembledCluster, pods: int, observer: str | None
 def _causes(frameworks: list[Framework], observer: str | None) -> Iterator[str]:
     for framework in frameworks:
         for point in RETRY_POINTS:
-            for enabled in framework.profile.points[point]:
-                plugin = framework.plugins[enabled.plugin.name]
-                if not is_shipped(plugin) and blocks_bulk_retries(plugin, point):
+            for plugin in framework.at[point]:
+                if not plugin.is_shipped and blocks_bulk_retries(plugin, point):
                     yield f"each attempt calls {plugin.name}.{POINTS[point]}; {_DECLARE}"
     if observer is not None:
         yield f"{observer}; do without that unless the question depends on it"

@@ -105,7 +105,7 @@ def size_pools(
         for policy, spec in specs.items():
             planner = _planner(cluster, policy, spec, seeds, survive, progress)
             profile = profile_of(spec)
-            plugins = [plugin.cls for plugin in profile.plugins()]
+            plugins = [plugin.record for plugin in profile.plugins()]
             with unknown_names_of([profile]) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)

@@ -20,7 +20,6 @@ from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.framework.plugin_watch import PluginWatch
-from ksched.framework.protocols import is_shipped
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
@@ -83,7 +82,7 @@ class Cluster(AssembledCluster):
             scheduler.on_decision.append(self.decisions.append)
         self._warned: set[str] = set()
         self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
-        self._own_plugins = [plugin.cls for plugin in configuration.profiles[0].plugins() if not is_shipped(plugin.cls)]
+        self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
         faults = self.feature(FaultsFeature)

@@ -16,13 +16,14 @@ from ksched.framework import Framework, Profile, TieBreak, default_configuration
 from ksched.framework.configure.registry import find, registered
 from ksched.framework.decisions import Decision
 from ksched.framework.kubernetes.version import DEFAULT
-from ksched.framework.protocols import implements
 from ksched.objects import Pod
 from ksched.tables import PodView
 from tests.strategies import Drawn, choosers, pods, worlds
 
 EVENTS = 6
-JUDGING = [name for name in registered() if implements(find(name).cls, "filter") or implements(find(name).cls, "score")]
+JUDGING = [
+    name for name in registered() if find(name).record.implements("filter") or find(name).record.implements("score")
+]
 
 
 @lru_cache

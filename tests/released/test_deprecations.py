@@ -16,7 +16,7 @@ import ksched
 from ksched import _compat
 from ksched.framework import default_configuration
 from ksched.framework.configure import snapshots
-from ksched.framework.protocols import implements
+from ksched.framework.plugin_record import read_plugin
 from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
 from ksched_plugins.backfilling.backfill import Backfill
@@ -101,7 +101,7 @@ def test_a_stored_subclass_of_backfill_keeps_its_job_plan(tmp_path):
     Stored.place = lambda self, cycle, pods, nodes: None  # as 0.3.0 stored one that called super().place
     payload = pickle.loads(snapshots.dump(Stored)[1])[-1]
     loaded = stored_snapshot(tmp_path / "old.pkl", payload)
-    assert implements(loaded, "jobs") and implements(loaded, "place")
+    assert read_plugin(loaded).implements("jobs") and read_plugin(loaded).implements("place")
 
 
 @pytest.mark.slow

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ksched.contract.check import plugin_checks
-from ksched.framework.protocols import POINTS, has_method, implements
+from ksched.framework.plugin_record import read_plugin
+from ksched.framework.protocols import POINTS, has_method
 from ksched.tables import PodView
 from ksched.testing import Cluster, make_node, make_pod, make_table
 from tests.unit.framework.build import framework
@@ -29,7 +30,7 @@ class Policy:
 
 
 def test_names_that_got_a_meaning_later_stay_the_authors_own() -> None:
-    assert [point for point in POINTS if implements(Policy, point)] == ["score"]
+    assert [point for point in POINTS if read_plugin(Policy).implements(point)] == ["score"]
     deciding = framework(make_table([make_node("a"), make_node("b")]), Policy)
     assert deciding.schedule(PodView(make_pod())).node == "b"
     assert not any(has_method(Policy, name) for name in ("observe", "pod_gone", "pod_ended", "sign_pod"))

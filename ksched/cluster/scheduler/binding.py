@@ -10,7 +10,6 @@ from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.framework import Code, Status
 from ksched.framework.kubernetes.version import Features
-from ksched.framework.protocols import has_method, is_shipped
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
@@ -26,10 +25,9 @@ class BindingCycles:
         self._scheduler = scheduler
         self._kernel = kernel
         self._features = features
-        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
+        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.records.values()]
         self._sees_deleted_pods = any(
-            not is_shipped(plugin) and (has_method(plugin, "pod_gone") or has_method(plugin, "pod_ended"))
-            for plugin in plugins
+            not plugin.is_shipped and ("pod_gone" in plugin.hooks or "pod_ended" in plugin.hooks) for plugin in plugins
         )
         """Whether a user's plugin may read the status of a pod that is deleted before its binding."""
         self._due: list[Attempt] = []

@@ -8,7 +8,6 @@ from zlib import crc32
 
 from ksched.cluster.scheduler.port import ClusterPort, Handlers, Subscription
 from ksched.framework import Action, ClusterEvent
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.events import (
     ASSIGNED_POD_ADD,
     ASSIGNED_POD_DELETE,
@@ -24,7 +23,6 @@ from ksched.framework.events import (
 from ksched.framework.framework import Framework
 from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
-from ksched.framework.protocols import has_method, is_shipped, serves_only_gangs
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
@@ -150,10 +148,10 @@ class EventHandlers:
         self._scheduler = scheduler
         self._kernel = kernel
         self._cache, self._queue, self._nominator = scheduler.cache, scheduler.queue, scheduler.nominator
-        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.plugins.values()]
-        self._accounting = [plugin for plugin in plugins if has_method(plugin, "pod_gone")]
-        self._accounting_alone = [plugin for plugin in self._accounting if not serves_only_gangs(plugin)]
-        self._has_user_plugins = not all(map(is_shipped, plugins))
+        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.records.values()]
+        self._accounting = [plugin for plugin in plugins if "pod_gone" in plugin.hooks]
+        self._accounting_alone = [plugin for plugin in self._accounting if not plugin.only_gangs]
+        self._has_user_plugins = not all(plugin.is_shipped for plugin in plugins)
         self._instances = scheduler.config.instances
         self._instance = instance
         self._gangs = GangMembers(scheduler)
@@ -268,7 +266,7 @@ class EventHandlers:
         if self._jobs is not None:
             self._jobs.remove([PodView(pod)])
         for plugin in self._accounting:
-            call_plugin(plugin, "pod_gone", PodView(pod), self._kernel.now)
+            plugin.call("pod_gone", PodView(pod), self._kernel.now)
         if pod.spec.node_name:
             self._cache.remove_pod(uid)
             self.moved(ASSIGNED_POD_DELETE, pod, None)
@@ -333,7 +331,7 @@ class EventHandlers:
             self._jobs.remove(pods, succeeded=succeeded)
         for plugin in self._accounting if is_gang else self._accounting_alone:
             for pod in pods:
-                call_plugin(plugin, "pod_gone", pod, self._kernel.now)
+                plugin.call("pod_gone", pod, self._kernel.now)
         self._cache.table.remove_pods(pods)
         if self._queue.has_pods():
             old = pods[0].pod if self._queue.reads_objects(ASSIGNED_POD_DELETE) else None
@@ -370,13 +368,13 @@ def watch_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> N
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
     """
-    plugins = [plugin for framework in frameworks for plugin in framework.plugins.values()]
-    asking = [plugin for plugin in plugins if has_method(plugin, "pod_ended")]
+    plugins = [plugin for framework in frameworks for plugin in framework.records.values()]
+    asking = [plugin for plugin in plugins if "pod_ended" in plugin.hooks]
 
     def notify(pod: Pod) -> None:
         if pod.spec.node_name:
             for plugin in asking:
-                call_plugin(plugin, "pod_ended", PodView(pod), pod.spec.node_name, pod.status.phase)
+                plugin.call("pod_ended", PodView(pod), pod.spec.node_name, pod.status.phase)
 
     def updated(old: Pod, new: Pod) -> None:
         if new.status.phase in FINISHED and old.status.phase not in FINISHED:

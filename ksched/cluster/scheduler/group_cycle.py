@@ -15,7 +15,6 @@ from ksched.cluster.scheduler.attempt import Attempt
 from ksched.cluster.scheduler.held_pods import DeferredActivations, OtherPods
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.kubernetes.version import Features
 from ksched.framework.placements import Placements
 from ksched.framework.pod_groups import (
@@ -26,7 +25,6 @@ from ksched.framework.pod_groups import (
     PodGroupInfo,
     PodGroups,
 )
-from ksched.framework.protocols import has_method
 from ksched.framework.signing import sign_pod
 from ksched.framework.status import Code
 from ksched.objects import Condition, PodGroup
@@ -95,7 +93,7 @@ class GroupCycles:
         self._decision_time = decision_time
         self._steps = steps
         self._condition = features.texts.pod_group_scheduled
-        self._placements = {name: Placements(f.profile, f.plugins) for name, f in scheduler.frameworks.items()}
+        self._placements = {name: Placements(f.profile, f.records) for name, f in scheduler.frameworks.items()}
         self._feasibility_plugins = {
             name: feasibility_plugins(framework) for name, framework in scheduler.frameworks.items()
         }
@@ -296,7 +294,7 @@ class GroupCycles:
             cycle.state[PLACEMENT] = trial.nodes
         for plugin in self._feasibility_plugins[framework.profile.scheduler_name]:
             cycle.plugin = plugin.name
-            result = call_plugin(plugin, "placement_feasible", cycle, group, progress)
+            result = plugin.call("placement_feasible", cycle, group, progress)
             status = None if result is None else failure(plugin, "placement_feasible", result)
             if status is not None and status.code is not Code.WAIT:
                 return status
@@ -374,7 +372,7 @@ class GroupCycles:
 
 def feasibility_plugins(framework: Framework) -> list[Any]:
     """Return the PlacementFeasible plugins of a profile."""
-    return [plugin for plugin in framework.plugins.values() if has_method(plugin, "placement_feasible")]
+    return [plugin for plugin in framework.records.values() if "placement_feasible" in plugin.hooks]
 
 
 def rejected(decision: Decision, status: Status) -> Decision:

@@ -22,7 +22,6 @@ from ksched.cluster.scheduler.plan_trigger import CHECK, NOTHING, PLAN, STEP, Pl
 from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
@@ -67,10 +66,10 @@ class JobLevel:
         frameworks[0].pods.not_admitted = self.reports.not_admitted
         self.workloads: list[ClusterWorkloads] = []
         for policy in planner.policies:
-            if hasattr(policy, "connect_workloads"):
+            if "connect_workloads" in policy.hooks:
                 workloads = ClusterWorkloads(scheduler.cluster, kernel, profiles, self.trigger.replan)
                 self.workloads.append(workloads)
-                call_plugin(policy, "connect_workloads", workloads)
+                policy.call("connect_workloads", workloads)
 
     def next_change(self) -> int | None:
         """Return when a waiting job may start without a further cluster event (ns), or None for never."""

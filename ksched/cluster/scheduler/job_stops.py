@@ -8,11 +8,9 @@ from typing import TYPE_CHECKING
 
 from ksched.cluster.scheduler.plan_trigger import PLAN
 from ksched.framework import Framework
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job
-from ksched.framework.protocols import has_method
 from ksched.objects import Condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import SECOND, Kernel
@@ -94,10 +92,9 @@ class JobStops:
             scheduler.nominator.remove(pod.uid)
             scheduler.cluster.nominate(pod, None)
         framework = self._profiles[pod.scheduler_name]
-        for enabled in framework.profile.points["permit"]:  # gang plugins must not wait for it
-            plugin = framework.plugins[enabled.plugin.name]
-            if has_method(plugin, "pod_gone"):
-                call_plugin(plugin, "pod_gone", pod, self._kernel.now)
+        for plugin in framework.at["permit"]:  # gang plugins must not wait for it
+            if "pod_gone" in plugin.hooks:
+                plugin.call("pod_gone", pod, self._kernel.now)
 
     def _evict(self, pod: PodView, condition: Condition) -> None:
         def retry(result: object, error: Exception | None) -> None:

@@ -136,7 +136,8 @@ class StallDetector:
 
 def _depends_on_time(attempt: Attempt, plugins: frozenset[str]) -> bool:
     """Return whether one of ``plugins`` read the clock and declares no events that end its rejection."""
-    readers, instances = attempt.cycle.clock_readers, attempt.framework.plugins
-    return bool(readers) and any(
-        name in plugins and not hasattr(instances.get(name), "events_to_register") for name in readers
-    )
+    readers = attempt.cycle.clock_readers
+    if not readers:
+        return False
+    registering = {plugin.name for plugin in attempt.framework.with_hook("events_to_register")}
+    return not plugins.intersection(readers) <= registering

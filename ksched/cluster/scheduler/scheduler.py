@@ -149,7 +149,7 @@ class Scheduler:
             for profile in configuration.profiles
         }
         for framework in self.frameworks.values():
-            check_scheduler_count(framework.plugins.values(), self.config.instances)
+            check_scheduler_count(framework.records.values(), self.config.instances)
         first = next(iter(self.frameworks.values()))
         events = {name: found for framework in self.frameworks.values() for name, found in framework.events().items()}
         events[_PREEMPTION] = _AFTER_EVICTION

@@ -14,9 +14,7 @@ from typing import Any
 import numpy as np
 
 from ksched.framework import Cycle, Decision, Framework
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
 from ksched.framework.shortcuts import Shortcut
 from ksched.tables import NODE, USAGE
 from ksched.tables.arrays import Int64Array, grown
@@ -151,7 +149,7 @@ class Shortages:
             return
         plugin = entry.resource_filter()
         order = next((order for order, other in framework.deciding.filters if other is plugin), None)
-        if order is None or not _is_reached_alike(entry, order):
+        if plugin is None or order is None or not _is_reached_alike(entry, order):
             return
         verdicts = cycle.failure.filtered.first
         orders = framework.verdicts.orders()[verdicts]
@@ -163,7 +161,7 @@ class Shortages:
         # What the failure consists of, beside the counts. Without victims, PostFilter reads only the nodes' roles.
         others = tuple(rejection for rejection in decision.rejections if rejection.plugin != plugin.name)
         rest = plugin.name, decision.nodes, others, decision.post_filter
-        column = self._add(call_plugin(plugin, "required_resources", pod), roles, self._hashes[rest])
+        column = self._add(plugin.call("required_resources", pod), roles, self._hashes[rest])
         self._reserve(kind + 1)
         self._column_of[kind] = column
         self._priorities[column] = pod.priority
@@ -249,7 +247,4 @@ def _is_reached_alike(entry: SignatureEntry, order: int) -> bool:
     calls = entry.uncached
     if calls is None or any(position < order for position, _ in calls.filters(calls.outcome.skipped)):
         return False
-    return all(
-        serves_only_gangs(plugin) or (is_shipped(plugin) and declares(plugin, "pre_filter_never_rejects"))
-        for plugin in calls.pre_filters
-    )
+    return all(plugin.only_gangs or plugin.pre_filter_never_rejects for plugin in calls.pre_filters)

@@ -51,8 +51,7 @@ class Autoscaling:
                 client, configuration, seed=streams.seed, on_change=self._changed, required_labels=required_labels
             )
             snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(ignored_annotations(pod, kind))))
-            plugins = (plugin.cls for profile in configuration.profiles for plugin in profile.plugins())
-            if any(getattr(cls, "job_stage", None) == "topology" for cls in plugins):
+            if any(plugin.job_stage == "topology" for plugin in configuration.declarations):
                 snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
             if isinstance(options.scaler, KarpenterOptions):
                 self.scaler = Karpenter(clock, client, snapshot, self.cloud, options.scaler)

@@ -21,8 +21,6 @@ from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.features.autoscaling.recorded import protecting_bare_pods, recorded_groups, without_nodes
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
-from ksched.framework.protocols import has_method
-from ksched.framework.requirements import declaring_plugins
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels
@@ -125,10 +123,10 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             )
             hint = "raise 'max'" if grows else "give groups a 'start', or name a 'scaler'"
             raise InputError(f"there would never be a node: {reason}", where=self._where("groups"), hint=hint)
-        for plugin in declaring_plugins(self.setup.scheduler.profiles) if grows and self.setup.scheduler else ():
-            labels = list(getattr(plugin, "required_node_labels", ()))
-            domain = labels[0] if labels and has_method(plugin, "generate_placements") else None
-            domain = getattr(plugin, "required_level", domain)
+        for plugin in self.setup.scheduler.declarations if grows and self.setup.scheduler else ():
+            labels = plugin.required_node_labels
+            domain = labels[0] if labels and "generate_placements" in plugin.hooks else None
+            domain = plugin.required_level or domain
             if domain and gang_count(self.setup.trace()):
                 raise InputError(
                     f"plugin {plugin.name} keeps each gang in one {domain}, but autoscalers add nodes for single "

@@ -21,7 +21,6 @@ from ksched.framework.cache import SchedulerCache, node_table
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
-from ksched.framework.protocols import is_resource_filter
 from ksched.objects import DeviceClass, default
 from ksched.objects.apis.apps import DaemonSet
 from ksched.objects.apis.policy import PodDisruptionBudget
@@ -55,8 +54,8 @@ class Trials:
             amounts: dict[str, int] = {}
             if framework := self._frameworks.get(pod.scheduler_name):
                 for _, plugin in framework.deciding.filters:
-                    if is_resource_filter(plugin):
-                        amounts |= plugin.required_resources(pod)
+                    if plugin.filters_only_by_resources:
+                        amounts |= plugin.call("required_resources", pod)
             self._required[pod.info] = tuple(amounts), np.array([*amounts.values()], dtype=np.int64)[:, np.newaxis]
         resources, required = self._required[pod.info]
         if not resources or self.objects.version(DeviceClass):  # devices may serve an extended resource

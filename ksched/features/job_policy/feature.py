@@ -18,6 +18,7 @@ from ksched.common.options import Options
 from ksched.errors import InputError, nearest
 from ksched.features.job_policy.lost_pods import LedgerLostPods
 from ksched.framework.jobs.store import Job, JobStore, Successor
+from ksched.framework.plugin_record import PluginRecord
 from ksched.objects import ObjectMeta, Pod
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF
 from ksched.objects.wellknown import ESTIMATED_RUN, JOB_ANNOTATION, MODEL, REQUESTED_RUN, WORKLOAD_ANNOTATION
@@ -125,9 +126,9 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             elif not self._ledger.progress.rules:  # it keeps all its work
                 job.is_charged = True
 
-    def _resubmits(self, policy: object) -> bool:
+    def _resubmits(self, policy: PluginRecord) -> bool:
         """Return whether the replay itself brings back the pods that a policy stops."""
-        return bool(self.setup.options.on_preemption or self.options or getattr(policy, "saves_work", True))
+        return bool(self.setup.options.on_preemption or self.options or policy.saves_work)
 
     def _flush(self) -> None:
         if self._rows:

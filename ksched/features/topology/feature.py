@@ -12,7 +12,6 @@ from pydantic import Field
 from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.cluster import Cluster
 from ksched.common.options import Options
-from ksched.framework.protocols import job_stage
 from ksched.framework.requirements import check_node_label
 from ksched.objects import Node
 from ksched.objects.node_labels import topology_label
@@ -40,11 +39,10 @@ class TopologyFeature(Feature[TopologyOptions | None]):
     def _levels(self) -> tuple[str, ...]:
         if self.options is not None:
             return tuple(dict.fromkeys(self.options.levels))
-        for profile in self.setup.scheduler.profiles if self.setup.scheduler and self.setup.is_timed else ():
-            for plugin in (entry.plugin for entry in profile.points["jobs"]):
-                if job_stage(plugin.cls) == "topology":
-                    made = plugin.make(profile.args.get(plugin.name), features=profile.features)
-                    return tuple(getattr(made, "topology_levels", ()))
+        if self.setup.scheduler and self.setup.is_timed:
+            for plugin in self.setup.scheduler.declarations:
+                if plugin.job_stage == "topology":
+                    return plugin.topology_levels
         return ()
 
     @property

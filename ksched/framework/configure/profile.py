@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.documents import Document, validated
-from ksched.errors import InputError, PluginError
+from ksched.errors import InputError
 from ksched.framework.configure import configuration, registry
 from ksched.framework.configure.configuration import (
     ClientRateLimit,
@@ -32,7 +32,8 @@ from ksched.framework.configure.plugin_sources import read_source
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
-from ksched.framework.protocols import GROUP_POINTS, JOB_STAGES, POINTS, implements, job_stage
+from ksched.framework.plugin_record import PluginRecord, read_plugin
+from ksched.framework.protocols import GROUP_POINTS, POINTS
 from ksched.objects.machinery.base import camel
 from ksched.objects.manifests import ManifestWarning
 
@@ -72,7 +73,7 @@ class Profile:
         """Add the filter that enforces a plan's nodes, if a job policy hands out capacity or restricts nodes."""
         policies = self.points.get("jobs", ())
         allocates = _check_job_stages(policies, self.where) - {"admit"}
-        is_needed = allocates or any(getattr(entry.plugin.cls, "restricts_nodes", False) for entry in policies)
+        is_needed = allocates or any(entry.plugin.record.restricts_nodes for entry in policies)
         if is_needed and all(entry.plugin.reference != _PLANNED_NODES for entry in self.points["filter"]):
             added = Enabled(registry.find(_PLANNED_NODES))
             extended = {point: (*self.points[point], added) for point in ("preFilter", "filter")}
@@ -86,16 +87,17 @@ class Profile:
     def instances(self) -> dict[str, Any]:
         """Create one new instance per plugin by name; InputError if arguments are wrong."""
         where = f"{self.where or self.scheduler_name}: pluginConfig args of"
-        instances = {
+        return {
             plugin.name: plugin.make(self.args.get(plugin.name), features=self.features, where=f"{where} {plugin.name}")
             for plugin in self.plugins()
         }
-        for name in self.uncached & instances.keys():
-            try:
-                object.__setattr__(instances[name], "node_local", False)
-            except AttributeError:
-                raise PluginError(f"plugin {name} is not node-local", hint="remove node_local = True") from None
-        return instances
+
+    def read_plugins(self, instances: Mapping[str, Any]) -> dict[str, PluginRecord]:
+        """Return the record of each of the profile's :meth:`instances`."""
+        records = {name: read_plugin(instance) for name, instance in instances.items()}
+        for name in self.uncached & records.keys():
+            records[name] = replace(records[name], node_local=False)
+        return records
 
     def effective(self, version: Version = DEFAULT) -> dict[str, Any]:
         """Return the profile as an entry of a KubeSchedulerConfiguration that kube-scheduler of ``version`` accepts.
@@ -140,6 +142,8 @@ class SchedulerConfiguration:
     """The version whose kube-scheduler is modelled."""
     client_connection: ClientRateLimit | None = None
     """The rate limit, if the configuration sets ``qps`` or ``burst``."""
+    declarations: tuple[PluginRecord, ...] = field(default=(), compare=False, repr=False)
+    """What the plugins of all profiles declare with their arguments, for the checks before a run."""
 
     @property
     def rate_limit(self) -> ClientRateLimit:
@@ -229,9 +233,11 @@ def load_configuration(
     spec = configuration.parse(document)
     version = kubernetes_version(kubernetes)
     profiles = tuple(_profile(profile, spec, version, base, where) for profile in spec.profiles)
+    declarations: list[PluginRecord] = []
     for index, profile in enumerate(profiles):
         _check_args(profile, spec.profiles[index], document, index, base)
-        profile.instances()
+        records = profile.read_plugins(profile.instances()).values()
+        declarations += [replace(record, instance=record.cls) for record in records]  # each run has its own instances
     policies = [{e.plugin.name: p.args.get(e.plugin.name) or {} for e in p.points["jobs"]} for p in profiles]
     if any(own and own != next(filter(None, policies)) for own in policies):
         hint = "give them the same job policies and arguments, or none"
@@ -239,7 +245,7 @@ def load_configuration(
     connection = spec.client_connection
     limit = ClientRateLimit.of(connection) if connection.keys() & set(ClientRateLimit._fields) else None
     return SchedulerConfiguration(
-        profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version, limit
+        profiles, spec.pod_initial_backoff_seconds, spec.pod_max_backoff_seconds, version, limit, tuple(declarations)
     )
 
 
@@ -273,7 +279,7 @@ def _profile(
     if listed["jobs"] and not listed["queueSort"]:  # the job policy was meant to replace the default
         listed["queueSort"] = (Enabled(find("PrioritySort")),)
     points = {
-        point: tuple(entry for entry in entries if implements(entry.plugin.cls, point))
+        point: tuple(entry for entry in entries if entry.plugin.record.implements(point))
         for point, entries in listed.items()
     }
     known = {plugin.name for plugin in found.values()} | set(found)
@@ -313,10 +319,7 @@ def _check_job_stages(policies: Iterable[Enabled], where: str | None) -> set[str
     """Return the stages of job policies; raise InputError if two of them would hand out the same capacity."""
     names: dict[str, str] = {}
     for plugin in (enabled.plugin for enabled in policies):
-        stage = job_stage(plugin.cls)
-        if stage not in JOB_STAGES:
-            hint = f"use one of {', '.join(JOB_STAGES)}"
-            raise InputError(f"plugin {plugin.name} has the unknown job_stage {stage!r}", where=where, hint=hint)
+        stage = plugin.record.job_stage
         if stage in names and stage != "admit":
             problem = f"the job policies {names[stage]} and {plugin.name} both decide which jobs start"
             raise InputError(
@@ -367,12 +370,12 @@ def _expand(
     def takes_part(plugin: PluginClass) -> bool:
         if point in version.also_at.get(plugin.name, ()):
             return True
-        return implements(plugin.cls, point) and point not in version.not_yet.get(plugin.name, ())
+        return plugin.record.implements(point) and point not in version.not_yet.get(plugin.name, ())
 
     explicit: dict[str, Enabled] = {}
     for entry in own.enabled:
         # A plugin may name another that acts for it at a point, without being enabled there by multiPoint.
-        plugin = find(getattr(find(entry.name).cls, "delegates", {}).get(point, entry.name))
+        plugin = find(dict(find(entry.name).record.delegates).get(point, entry.name))
         if not takes_part(plugin):
             points = ", ".join(registry.points_of(plugin.cls))
             hint = f"it has {points}: name it there, or write plugins: [{entry.name}] in the policy"

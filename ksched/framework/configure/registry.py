@@ -6,7 +6,7 @@ import importlib.metadata
 import inspect
 import sys
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
@@ -24,6 +24,7 @@ from ksched.framework.configure.private_copy import active_copy, originals
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.kubernetes.version import DEFAULT, Features
 from ksched.framework.mistakes import check_methods, meant_methods
+from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import POINTS, weak_cache
 
 
@@ -66,6 +67,11 @@ class PluginClass:
     cls: type
     reference: str
     """An entry point, ``module:Class`` or ``file.py:Class``."""
+    record: PluginRecord = field(init=False, compare=False, repr=False)
+    """The hooks and declarations that are known without an instance."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "record", read_plugin(self.cls))
 
     def source_hash(self, read: Read = read_source) -> str:
         """Return the sha256 of the class's source, so that an edit changes the policy's identity."""

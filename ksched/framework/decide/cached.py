@@ -22,13 +22,13 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     merge,
 )
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import PlainEvaluation, always_filters, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
@@ -67,7 +67,7 @@ class CachedEvaluation(PlainEvaluation):
         self.kept = entry = cache.entry(pod)
         contents = cycle.objects.kinds_seen, entry.table.counts.any_terms
         if entry.uncached is None or entry.uncached.contents != contents:
-            entry.uncached = UncachedCalls(self.plugins, pod, entry.pre_filter_answers, cache.may_be_dormant, contents)
+            entry.uncached = UncachedCalls(self.plugins, pod, entry.pre_filter_answers, contents)
         self._uncached = entry.uncached
         self._node_local = entry.node_local
         self._labels_read = cache.labels_read.version
@@ -99,7 +99,7 @@ class CachedEvaluation(PlainEvaluation):
         skipping: tuple[str, ...] = ()
         if calls.outcome.status is None:
             for plugin in calls.pre_filters:
-                result = results[plugin.name] = call_plugin(plugin, "pre_filter", *self.args(plugin))
+                result = results[plugin.name] = plugin.call("pre_filter", *self.args(plugin))
                 if isinstance(result, Status) and result.code is Code.SKIP:
                     skipping += (plugin.name,)
                 elif result is not None:
@@ -115,7 +115,7 @@ class CachedEvaluation(PlainEvaluation):
             if plugin.name in known:
                 yield plugin, known[plugin.name]
             else:
-                yield plugin, call_plugin(plugin, "pre_filter", *self.args(plugin))
+                yield plugin, plugin.call("pre_filter", *self.args(plugin))
 
     # -- filter ---------------------------------------------------------------------------------------------
 
@@ -142,7 +142,7 @@ class CachedEvaluation(PlainEvaluation):
             return Filtered.of(None, first)
         return Filtered(None, first, entry.feasible, entry.count, entry.nodes_by_verdict.copy())
 
-    def _join(self, first: Int32Array, filters: list[tuple[int, Any]]) -> Int32Array:
+    def _join(self, first: Int32Array, filters: list[tuple[int, PluginRecord]]) -> Int32Array:
         """Merge the verdicts of ``filters`` into ``first``; the earliest rejection in profile order wins."""
         latest = None  # position of the last filter that contributed to ``first``
         nodes, verdicts = NodeView(self.plugins.table), self.plugins.verdicts
@@ -150,7 +150,7 @@ class CachedEvaluation(PlainEvaluation):
             is_reached = PASSES in first or verdicts.orders()[first].max(initial=-1) > order
             if not (is_reached or always_filters(plugin)):
                 continue
-            result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
+            result = plugin.call("filter", *self.args(plugin), nodes)
             codes = verdicts.encode(plugin, order, result, len(nodes))
             if codes is None:
                 continue

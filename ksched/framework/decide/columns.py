@@ -14,9 +14,9 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod
-from ksched.framework.decide.invoke import Raw, call_plugin, raw_scores
+from ksched.framework.decide.invoke import Raw, raw_scores
 from ksched.framework.decide.verdicts import Verdicts
-from ksched.framework.protocols import is_resource_filter
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import ALL_GROUPS, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, NodeView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
 from ksched.tables.changes import Rows, rows_where
@@ -101,7 +101,7 @@ class CachedColumn(Watermark):
     __slots__ = ("_memo", "_state_of", "_token", "cycle", "plugin", "pod", "reads", "table")
 
     def __init__(
-        self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None
+        self, table: NodeTable, plugin: PluginRecord, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None
     ) -> None:
         # A plugin that reads no column is a constant; NODE resizes it when rows are added or removed.
         super().__init__(table, NODE)
@@ -216,7 +216,7 @@ class FilterColumn(CachedColumn):
     def __init__(
         self,
         table: NodeTable,
-        plugin: Any,
+        plugin: PluginRecord,
         pod: NodeLocalPod,
         cycle: NodeLocalCycle,
         verdicts: Verdicts,
@@ -230,8 +230,8 @@ class FilterColumn(CachedColumn):
         self.rejects = False
         self._by_shortage: dict[tuple[int, ...], float] = {}
         self._required: Mapping[str, int] = {}
-        if is_resource_filter(plugin):
-            self._required = call_plugin(plugin, "required_resources", pod)
+        if plugin.filters_only_by_resources:
+            self._required = plugin.call("required_resources", pod)
 
     def results_of_few(self, rows: list[int]) -> list[float]:
         """Memoise the verdicts of a resource filter by what a node lacks, which recurs far more than its state."""
@@ -265,7 +265,7 @@ class FilterColumn(CachedColumn):
                 self.codes[index] = codes
 
     def _compute(self, nodes: NodeView) -> Int32Array:
-        result = call_plugin(self.plugin, "filter", self.cycle, self.pod, nodes)
+        result = self.plugin.call("filter", self.cycle, self.pod, nodes)
         codes = self._verdicts.encode(self.plugin, self._order, result, nodes.n)
         if nodes.reads & ~self.reads:
             self._note_reads(nodes.reads)
@@ -286,7 +286,12 @@ class ScoreColumn(CachedColumn):
     __slots__ = ("_stale_flags", "raw", "stale", "uniform")
 
     def __init__(
-        self, table: NodeTable, plugin: Any, pod: NodeLocalPod, cycle: NodeLocalCycle, memo: StateMemo | None = None
+        self,
+        table: NodeTable,
+        plugin: PluginRecord,
+        pod: NodeLocalPod,
+        cycle: NodeLocalCycle,
+        memo: StateMemo | None = None,
     ) -> None:
         super().__init__(table, plugin, pod, cycle, memo)
         self._start()
@@ -335,7 +340,7 @@ class ScoreColumn(CachedColumn):
             self.raw[index] = raw
 
     def _compute(self, nodes: NodeView) -> Raw:
-        raw = raw_scores(self.plugin, call_plugin(self.plugin, "score", self.cycle, self.pod, nodes), nodes.n)
+        raw = raw_scores(self.plugin, self.plugin.call("score", self.cycle, self.pod, nodes), nodes.n)
         if nodes.reads & ~self.reads:
             self._note_reads(nodes.reads)
         if not len(self.raw):

@@ -8,13 +8,11 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from ksched.framework.cycle import Cycle
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.verification import NodeLocalCheck
-from ksched.framework.protocols import declares, is_shipped
 from ksched.tables import IMAGES, NODE, NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
 
@@ -32,9 +30,11 @@ class DirectChoice:
         self._framework, self._cache, self._check = framework, cache, check
         self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
-        self._may_skip_scores = check is None and all(is_shipped(plugin) for plugin, _ in cache.plugins.scores)
+        self._may_skip_scores = check is None and all(
+            plugin.node_local or plugin.score_is_pure for plugin, _ in cache.plugins.scores
+        )
         scorers = [plugin for plugin, weight in cache.plugins.scores if weight > 0]
-        self._is_first_fit = len(cache.plugins.scores) == len(scorers) == 1 and _prefers_first_name(scorers[0])
+        self._is_first_fit = len(cache.plugins.scores) == len(scorers) == 1 and scorers[0].prefers_first_name
         self.fills_in_order = self._is_first_fit and check is None
         """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
         self._name_order: tuple[int, IntArray] = -1, np.empty(0, dtype=np.intp)
@@ -49,7 +49,7 @@ class DirectChoice:
         if calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
             return False
         is_current = calls.contents == (self._objects.kinds_seen, self._table.counts.any_terms)
-        return is_current and not (calls.selective and any(plugin.concerns(pod) for plugin in calls.selective))
+        return is_current and not (calls.selective and any(plugin.instance.concerns(pod) for plugin in calls.selective))
 
     def _fits_only_node(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> bool:
         """Return whether a pod is certain to get the only node. Once the filters have passed, its requests decide."""
@@ -66,7 +66,7 @@ class DirectChoice:
                 cache.forget()
                 return False
             if entry.count and (plugin := entry.resource_filter(alone=True)) is not None:
-                amounts = call_plugin(plugin, "required_resources", pod)
+                amounts = plugin.call("required_resources", pod)
                 entry.sufficient = version, [(table.resource_row(name), amount) for name, amount in amounts.items()]
             return bool(entry.count)
         size, used = table.allocatable.item, table.requested.item
@@ -120,7 +120,7 @@ class DirectChoice:
             return None
         if not entry.uncached.scores_are_pure:  # a plugin may ask for the gang's other pods in the queue
             return None
-        if len(pods) > 1 and any(any(map(each.concerns, pods)) for each in entry.uncached.selective):
+        if len(pods) > 1 and any(any(map(each.instance.concerns, pods)) for each in entry.uncached.selective):
             return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
             return None
@@ -138,7 +138,7 @@ class DirectChoice:
         if entry.request is None or entry.request[0] != version:
             entry.request = version, None
             if (plugin := entry.resource_filter(alone=True)) is not None and totals is not None:
-                amounts = {name: n for name, n in call_plugin(plugin, "required_resources", pod).items() if n}
+                amounts = {name: n for name, n in plugin.call("required_resources", pod).items() if n}
                 rows = np.array([table.resource_row(name) for name in amounts])
                 offered = table.allocatable[rows, : table.n] * totals.eligible
                 entry.request = version, (rows, np.array([*amounts.values()])[:, None], offered)
@@ -151,7 +151,3 @@ class DirectChoice:
         rows = self._name_order[1].compress(room.take(self._name_order[1]))[:count]
         chosen: list[int] = (rows if count == 1 else rows.repeat(np.minimum(room[rows], count))[:count]).tolist()
         return chosen
-
-
-def _prefers_first_name(plugin: object) -> bool:
-    return is_shipped(plugin) and declares(plugin, "prefers_first_name")

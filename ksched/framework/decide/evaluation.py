@@ -14,6 +14,7 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.framework.mistakes import wrong_answer
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import PreFilterResult
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeTable, PodView
@@ -42,7 +43,7 @@ class PreFilterOutcome:
     narrowing: tuple[str, ...] = ()
 
 
-def merge(answers: Iterable[tuple[Any, Answer]]) -> PreFilterOutcome:
+def merge(answers: Iterable[tuple[PluginRecord, Answer]]) -> PreFilterOutcome:
     """Merge (plugin, answer) pairs in profile order (upstream: frameworkImpl.RunPreFilterPlugins, v1.30).
 
     "Unschedulable" is recorded and later plugins still run; "UnschedulableAndUnresolvable" stops the loop. ``answers``
@@ -90,11 +91,18 @@ class DecidingPlugins:
     """
 
     table: NodeTable
-    pre_filters: Sequence[Any]
-    filters: Sequence[tuple[int, Any]]
-    scores: Sequence[tuple[Any, int]]
+    pre_filters: Sequence[PluginRecord]
+    filters: Sequence[tuple[int, PluginRecord]]
+    scores: Sequence[tuple[PluginRecord, int]]
     verdicts: Verdicts
     node_local: frozenset[str]
+
+    @property
+    def all(self) -> list[PluginRecord]:
+        """Each of the plugins once."""
+        filters = [plugin for _, plugin in self.filters]
+        scores = [plugin for plugin, _ in self.scores]
+        return list(dict.fromkeys([*self.pre_filters, *filters, *scores]))
 
 
 @dataclass(slots=True)

@@ -1,4 +1,4 @@
-"""Plugin calls and result validation, with errors that name the plugin, the node and the expected result."""
+"""Validation of scores, with errors that name the plugin, the node and the expected result."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from typing import Any, ParamSpec, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from ksched.errors import KschedError, PluginError
-from ksched.framework.mistakes import line_of, plugin_error, wrong_answer
+from ksched.errors import PluginError
+from ksched.framework.mistakes import line_of, wrong_answer
 from ksched.framework.normalizers import MAX_NODE_SCORE
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.plugin_watch import observe_scores
-from ksched.tables import NodeView, PodView
+from ksched.tables import NodeView
 
 Raw = npt.NDArray[Any]
 P = ParamSpec("P")
@@ -53,22 +54,7 @@ class _IgnoreDivision:
 ignoring_division_by_zero = _IgnoreDivision()
 
 
-def call_plugin(plugin: Any, method: str, *args: Any) -> Any:
-    """Call ``plugin.method(*args)``; an exception becomes a PluginError with the original as its cause."""
-    try:
-        return getattr(plugin, method)(*args)
-    except KschedError:
-        raise
-    except (Exception, SystemExit) as error:
-        raise plugin_error(plugin, method, args, error) from error
-
-
-def always_skips(plugin: Any, point: str, pod: PodView) -> bool:
-    """Return whether a plugin declares that it always returns ``Status.skip()`` for this pod signature."""
-    return hasattr(plugin, "skips") and bool(call_plugin(plugin, "skips", point, pod))
-
-
-def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
+def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
     """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
@@ -77,7 +63,7 @@ def raw_scores(plugin: Any, scores: Any, n: int, method: str = "score") -> Raw:
     return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
 
 
-def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
+def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> None:
     """Raise PluginError unless ``scores``, normalised from ``raw``, are finite and within 0..100."""
     # argmin and argmax are faster than min and max.
     if not len(scores) or (scores.item(scores.argmin()) >= 0 and scores.item(scores.argmax()) <= MAX_NODE_SCORE):
@@ -87,18 +73,18 @@ def check_bounds(plugin: Any, scores: Raw, raw: Raw, nodes: NodeView) -> None:
     place = int(np.flatnonzero(spoiled if spoiled.any() else outside)[0])
     raise PluginError(
         f"plugin {plugin.name}: score of node {nodes.names[place]} is {scores[place]} after normalisation, "
-        f"expected a finite number from 0 to {MAX_NODE_SCORE}{line_of(type(plugin), 'score')}",
+        f"expected a finite number from 0 to {MAX_NODE_SCORE}{line_of(plugin.cls, 'score')}",
         hint=_bounds_hint(plugin, raw[place], scores[place]),
     )
 
 
-def _bounds_hint(plugin: Any, raw: Any, normalised: Any) -> str:
+def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
     if not np.isfinite(raw):
         return "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it"
-    if getattr(plugin, "normalizer", None) is not None:
+    if plugin.normalizer is not None:
         return f"score returned {raw}: DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any"
-    if hasattr(plugin, "normalize_score") and np.isnan(normalised):
+    if "normalize_score" in plugin.hooks and np.isnan(normalised):
         return "0/0 in normalize_score, where all nodes have the same score? Divide by max(..., 1)"
-    if hasattr(plugin, "normalize_score"):
+    if "normalize_score" in plugin.hooks:
         return f"score returned {raw}: normalize_score has to bring it into the range"
     return "scale it yourself, or declare normalizer = DefaultNormalizer() or MinMaxNormalizer()"

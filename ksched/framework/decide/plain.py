@@ -15,7 +15,7 @@ cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 import numpy as np
 
@@ -32,8 +32,9 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     merge,
 )
-from ksched.framework.decide.invoke import call_plugin, check_bounds, raw_scores
+from ksched.framework.decide.invoke import check_bounds, raw_scores
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import AnyArray, Int64Array, IntArray
@@ -66,7 +67,7 @@ class PlainEvaluation:
 
     def pre_filter(self) -> PreFilterOutcome:
         """Run PreFilter. A plugin may reject the pod, name the nodes to search, or skip its own Filter."""
-        results = ((p, call_plugin(p, "pre_filter", *self.args(p))) for p in self.plugins.pre_filters)
+        results = ((p, p.call("pre_filter", *self.args(p))) for p in self.plugins.pre_filters)
         self.outcome = merge(results)
         return self.outcome
 
@@ -83,7 +84,7 @@ class PlainEvaluation:
                 continue
             if plugin.name not in self._node_local and PASSES not in first and not always_filters(plugin):
                 continue
-            result = call_plugin(plugin, "filter", *self.args(plugin), nodes)
+            result = plugin.call("filter", *self.args(plugin), nodes)
             verdicts = self.plugins.verdicts.encode(plugin, order, result, len(nodes))
             if verdicts is not None:
                 first = np.where(first == PASSES, verdicts, first)
@@ -111,7 +112,7 @@ class PlainEvaluation:
         """
         return None
 
-    def args(self, plugin: Any) -> CallArgs:
+    def args(self, plugin: PluginRecord) -> CallArgs:
         """Return the cycle and the pod; a node-local plugin is shown only what its results may depend on."""
         node_local = self._node_local.get(plugin.name)
         if node_local is not None:
@@ -124,16 +125,16 @@ Evaluation: TypeAlias = PlainEvaluation
 """An evaluation by either algorithm: the cached one is a subclass."""
 
 
-def always_filters(plugin: object) -> bool:
+def always_filters(plugin: PluginRecord) -> bool:
     """Return whether a filter is called even if no node reaches it: its PostFilter may read what it has stored."""
-    return hasattr(plugin, "post_filter")
+    return "post_filter" in plugin.hooks
 
 
-def wants_score(plugin: Any, args: CallArgs, nodes: NodeView) -> bool:
+def wants_score(plugin: PluginRecord, args: CallArgs, nodes: NodeView) -> bool:
     """Run PreScore; return False if the plugin skips this pod."""
-    if not hasattr(plugin, "pre_score"):
+    if "pre_score" not in plugin.hooks:
         return True
-    result = call_plugin(plugin, "pre_score", *args, nodes)
+    result = plugin.call("pre_score", *args, nodes)
     if isinstance(result, Status) and result.code is Code.SKIP:
         return False
     if isinstance(result, Status) and result.code is not Code.SUCCESS:
@@ -141,19 +142,19 @@ def wants_score(plugin: Any, args: CallArgs, nodes: NodeView) -> bool:
     return True
 
 
-def raw_scores_of(plugin: Any, args: CallArgs, nodes: NodeView) -> AnyArray:
+def raw_scores_of(plugin: PluginRecord, args: CallArgs, nodes: NodeView) -> AnyArray:
     """Run Score on the feasible ``nodes`` and return the raw scores."""
-    return raw_scores(plugin, call_plugin(plugin, "score", *args, nodes), len(nodes))
+    return raw_scores(plugin, plugin.call("score", *args, nodes), len(nodes))
 
 
-def normalized(plugin: Any, args: CallArgs, nodes: NodeView, raw: AnyArray) -> Int64Array:
+def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyArray) -> Int64Array:
     """Normalise the ``raw`` scores of the feasible ``nodes`` to integers from 0 to 100."""
     scores = raw
-    normalizer = getattr(plugin, "normalizer", None)
+    normalizer = plugin.normalizer
     if normalizer is not None:
         scores = normalizer.apply(raw, normalizer.inputs(raw))
-    elif hasattr(plugin, "normalize_score"):
-        scores = raw_scores(plugin, call_plugin(plugin, "normalize_score", *args, raw), len(nodes), "normalize_score")
+    elif "normalize_score" in plugin.hooks:
+        scores = raw_scores(plugin, plugin.call("normalize_score", *args, raw), len(nodes), "normalize_score")
     check_bounds(plugin, scores, raw, nodes)
     return scores.astype(np.int64, copy=False)
 

@@ -13,6 +13,7 @@ from ksched.framework.decide.evaluation import CallArgs
 from ksched.framework.decide.invoke import Raw, check_bounds
 from ksched.framework.decide.plain import normalized
 from ksched.framework.normalizers import MAX_NODE_SCORE, Normalizer
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 from ksched.tables.arrays import Int64Array, IntArray
 from ksched.tables.changes import Rows
@@ -43,15 +44,15 @@ class ScorePart:
         "weight",
     )
 
-    def __init__(self, plugin: Any, weight: int, column: ScoreColumn, args: CallArgs) -> None:
+    def __init__(self, plugin: PluginRecord, weight: int, column: ScoreColumn, args: CallArgs) -> None:
         self.plugin = plugin
         self.name: str = plugin.name
         self.weight = weight
         self.column = column
         self.args = args
         self.constant: int | None = None
-        self._normalizer: Normalizer | None = getattr(plugin, "normalizer", None)
-        self._normalizes_itself = self._normalizer is None and hasattr(plugin, "normalize_score")
+        self._normalizer: Normalizer | None = plugin.normalizer
+        self._normalizes_itself = self._normalizer is None and "normalize_score" in plugin.hooks
         self._inputs: Any = _UNSET
         """The normaliser's inputs, or the raw score behind ``constant``."""
         self._kept = bytearray()

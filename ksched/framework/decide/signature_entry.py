@@ -26,7 +26,7 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.framework.protocols import is_resource_filter
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import ALL_GROUPS, USAGE, NodeTable, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows
@@ -169,13 +169,13 @@ class SignatureEntry(CachedResults):
         self.count = numbers.get(PASSES, 0)
         return feasible
 
-    def resource_filter(self, *, alone: bool = False) -> Any:
+    def resource_filter(self, *, alone: bool = False) -> PluginRecord | None:
         """Return the first filter that reads usage, if it rejects exactly the nodes without its ``required_resources``.
 
         With ``alone``, it must be the only one that reads usage.
         """
         plugins = [column.plugin for column in self.columns if column.groups & USAGE]
-        is_known = plugins and is_resource_filter(plugins[0])
+        is_known = plugins and plugins[0].filters_only_by_resources
         return plugins[0] if is_known and not (alone and len(plugins) > 1) else None
 
     def latest_filter(self, verdicts: Verdicts) -> int:

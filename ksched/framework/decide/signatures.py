@@ -13,12 +13,11 @@ from ksched.errors import PluginError
 from ksched.framework.cycle import LabelsRead, NodeLocalCycle, NodeLocalPod, NotedLabels
 from ksched.framework.decide.columns import CachedColumn, FilterColumn, ScoreColumn, StateMemo, relevant_labels
 from ksched.framework.decide.evaluation import DecidingPlugins
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.totals import NoLongerValid
-from ksched.framework.decide.uncached import with_dormancy
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
@@ -41,7 +40,6 @@ class SignatureCache:
         self.entries: OrderedDict[Hashable, SignatureEntry] = OrderedDict()
         self.columns: OrderedDict[Hashable, CachedColumn] = OrderedDict()
         self._shared: dict[Hashable, Any] = {}
-        self.may_be_dormant = with_dormancy(plugins)
         self._memo = StateMemo()
         self._table = plugins.table
 
@@ -95,7 +93,7 @@ class SignatureCache:
     def _new_entry(self, pod: PodView, key: Hashable) -> SignatureEntry:
         plugins, labels = self.plugins, NotedLabels(pod.plain_labels, self.labels_read)
         local = {name: (NodeLocalCycle(name), NodeLocalPod(pod, name, labels)) for name in plugins.node_local}
-        results = {p.name: call_plugin(p, "pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
+        results = {p.name: p.call("pre_filter", *local[p.name]) for p in plugins.pre_filters if p.name in local}
         skipped = {n for n, result in results.items() if isinstance(result, Status) and result.code is Code.SKIP}
         columns = [
             self._column(FilterColumn, key, plugin, *local[plugin.name], plugins.verdicts, order)
@@ -110,7 +108,13 @@ class SignatureCache:
         return SignatureEntry(plugins, pod, local, results, columns, parts, self._shared, self._memo)
 
     def _column(
-        self, kind: Callable[..., C], key: Hashable, plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, *more: Any
+        self,
+        kind: Callable[..., C],
+        key: Hashable,
+        plugin: PluginRecord,
+        cycle: NodeLocalCycle,
+        pod: NodeLocalPod,
+        *more: Any,
     ) -> C:
         column_key = (kind, plugin.name, _column_key(plugin, pod, key))
         column = self.columns.get(column_key)
@@ -120,7 +124,7 @@ class SignatureCache:
         return cast("C", column)
 
 
-def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, table: NodeTable) -> bool:
+def local_wants_score(plugin: PluginRecord, cycle: NodeLocalCycle, pod: NodeLocalPod, table: NodeTable) -> bool:
     """Run PreScore of a node-local plugin. The result is cached, so it may depend only on the pod."""
     nodes = NodeView(table)
     wanted = wants_score(plugin, (cycle, pod), nodes)
@@ -132,14 +136,14 @@ def local_wants_score(plugin: Any, cycle: NodeLocalCycle, pod: NodeLocalPod, tab
     return wanted
 
 
-def _column_key(plugin: Any, pod: NodeLocalPod, key: Hashable) -> Hashable:
+def _column_key(plugin: PluginRecord, pod: NodeLocalPod, key: Hashable) -> Hashable:
     """Return the cache key of a plugin's columns: its own signature if it has one, else the pod's.
 
     Pods that differ only in what the plugin ignores then share columns.
     """
-    if not hasattr(plugin, "signature"):
+    if "signature" not in plugin.hooks:
         return key
-    narrowed: Hashable = call_plugin(plugin, "signature", pod)
+    narrowed: Hashable = plugin.call("signature", pod)
     try:
         hash(narrowed)
     except TypeError as error:

@@ -7,8 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from ksched.framework.decide.evaluation import DecidingPlugins, PreFilterOutcome, ZeroScores, merge
-from ksched.framework.decide.invoke import always_skips, call_plugin
-from ksched.framework.protocols import has_method, is_shipped, serves_only_gangs
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Status
 from ksched.tables import PodView
 
@@ -16,10 +15,9 @@ Contents = tuple[frozenset[type], bool]
 """What dormancy depends on: the kinds of object seen, and whether a placed pod has an affinity term."""
 
 
-def with_dormancy(plugins: DecidingPlugins) -> list[Any]:
-    """Return the plugins whose own class declares ``is_dormant``."""
-    by_name = {plugin.name: plugin for plugin in (*plugins.pre_filters, *(plugin for plugin, _ in plugins.scores))}
-    return [p for p in by_name.values() if "is_dormant" in vars(type(p)) and has_method(p, "is_dormant")]
+def is_dormant(plugin: PluginRecord, pod: PodView, contents: Contents) -> bool:
+    """Return whether a plugin declares that nothing in the cluster makes it act on pods of this signature."""
+    return "is_dormant" in plugin.hooks and bool(plugin.call("is_dormant", pod, *contents))
 
 
 class UncachedCalls:
@@ -49,40 +47,39 @@ class UncachedCalls:
         plugins: DecidingPlugins,
         pod: PodView,
         local_answers: Mapping[str, Any],
-        may_be_dormant: list[Any],
         contents: Contents,
     ) -> None:
         self._plugins = plugins
         self.contents = contents
-        dormant = {plugin.name for plugin in may_be_dormant if call_plugin(plugin, "is_dormant", pod, *contents)}
+        dormant = {plugin.name for plugin in plugins.all if is_dormant(plugin, pod, contents)}
         self.answers = answers = dict(local_answers)
-        self.pre_filters: list[Any] = []
+        self.pre_filters: list[PluginRecord] = []
         for plugin in plugins.pre_filters:
             if plugin.name in answers:
                 continue
-            if plugin.name in dormant or always_skips(plugin, "preFilter", pod):
+            if plugin.name in dormant or plugin.always_skips("preFilter", pod):
                 answers[plugin.name] = Status.skip()
             else:
                 self.pre_filters.append(plugin)
         self.outcome = merge((plugin, answers[plugin.name]) for plugin in plugins.pre_filters if plugin.name in answers)
-        self.scores: list[tuple[Any, int, ZeroScores | None]] = []
+        self.scores: list[tuple[PluginRecord, int, ZeroScores | None]] = []
         for plugin, weight in plugins.scores:
             if plugin.name in plugins.node_local:
                 continue
-            if not (plugin.name in dormant or always_skips(plugin, "preScore", pod)):
+            if not (plugin.name in dormant or plugin.always_skips("preScore", pod)):
                 self.scores.append((plugin, weight, None))
-            elif not hasattr(plugin, "pre_score"):
+            elif "pre_score" not in plugin.hooks:
                 self.scores.append((plugin, weight, ZeroScores(plugin.name, weight)))
         self.calls_scores = any(zeros is None for _, _, zeros in self.scores)
-        self.scores_are_pure = all(zeros is not None or is_shipped(plugin) for plugin, _, zeros in self.scores)
+        self.scores_are_pure = all(zeros is not None or plugin.score_is_pure for plugin, _, zeros in self.scores)
         """Whether the Score plugins that are called keep no state, and read nothing about other pending pods."""
         self._outcomes: dict[tuple[str, ...], PreFilterOutcome] = {}
-        self._filters: dict[frozenset[str], list[tuple[int, Any]]] = {}
-        self.selective = [plugin for plugin in self.pre_filters if is_shipped(plugin) and hasattr(plugin, "concerns")]
+        self._filters: dict[frozenset[str], list[tuple[int, PluginRecord]]] = {}
+        self.selective = [plugin for plugin in self.pre_filters if plugin.skips_unconcerned_pods]
         """Plugins that can tell without a cycle whether they would skip a pod."""
         self.filters_are_cached = (
             self.outcome == PreFilterOutcome(self.outcome.skipped)
-            and all(serves_only_gangs(plugin) or plugin in self.selective for plugin in self.pre_filters)
+            and all(plugin.only_gangs or plugin in self.selective for plugin in self.pre_filters)
             and not self.filters(self.outcome.skipped | {plugin.name for plugin in self.selective})
         )
         """Whether cached results tell where a pod fits that is in no gang and concerns no ``selective`` plugin."""
@@ -94,7 +91,7 @@ class UncachedCalls:
             found = self._outcomes[skipping] = replace(self.outcome, skipped=self.outcome.skipped | set(skipping))
         return found
 
-    def filters(self, skipped: frozenset[str]) -> list[tuple[int, Any]]:
+    def filters(self, skipped: frozenset[str]) -> list[tuple[int, PluginRecord]]:
         """Return (order, plugin) of the Filter plugins to call, given those that PreFilter ``skipped``."""
         found = self._filters.get(skipped)
         if found is None:

@@ -16,6 +16,7 @@ import numpy.typing as npt
 
 from ksched.errors import PluginError
 from ksched.framework.mistakes import line_of, wrong_answer
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import FilterResult, Reject, Rejections
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo
@@ -131,7 +132,7 @@ class Verdicts:
             self._resolvable = np.array([*answers, False], dtype=np.bool_)
         return self._resolvable
 
-    def encode(self, plugin: Any, order: int, result: FilterResult, n: int) -> Int32Array | None:
+    def encode(self, plugin: PluginRecord, order: int, result: FilterResult, n: int) -> Int32Array | None:
         """Convert a Filter result over ``n`` rows to verdict ids, None if all pass; raise PluginError if malformed."""
         if result is None:
             return None
@@ -195,7 +196,7 @@ class _Combinations(dict[tuple[bool, ...], int]):
         return np.array([self[tuple([bool(c >> i & 1) for i in range(k)])] for c in range(1 << k)], dtype=np.int32)
 
 
-def _stack_masks(plugin: Any, result: Any, n: int) -> tuple[Reasons, BoolArray]:
+def _stack_masks(plugin: PluginRecord, result: Any, n: int) -> tuple[Reasons, BoolArray]:
     """Split a Filter result into reasons and masks, bool[k, n]; a single mask stays one-dimensional."""
     reasons: Reasons
     if isinstance(result, (dict, Mapping)):  # dict first: the common case, and a faster check
@@ -227,11 +228,11 @@ def _tagged_reason(reject: Reject) -> str | tuple[str, bool | Code]:
     return reject.reason if reject.resolvable else (reject.reason, False)
 
 
-def _not_a_mask(plugin: Any, what: str, mask: Any, expected: str) -> PluginError:
+def _not_a_mask(plugin: PluginRecord, what: str, mask: Any, expected: str) -> PluginError:
     """Build the error for ``mask``, which a filter returned for ``what``."""
     got = f"{mask.dtype}{list(mask.shape)}" if isinstance(mask, np.ndarray) else type(mask).__name__
     return PluginError(
         f"plugin {plugin.name}: filter's mask for {what!r} is {got}, expected {expected}"
-        f"{line_of(type(plugin), 'filter')}",
+        f"{line_of(plugin.cls, 'filter')}",
         hint="one entry per row of the nodes given, e.g. nodes.free('cpu') < pod.request('cpu')",
     )

@@ -7,14 +7,13 @@ first catches a plugin that keeps state or has too narrow a signature, the secon
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 import numpy as np
 
 from ksched.errors import PluginError
 from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, raw_scores_of, wants_score
-from ksched.framework.protocols import is_shipped
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 from ksched.tables.arrays import AnyArray, IntArray
 
@@ -40,10 +39,7 @@ class NodeLocalCheck:
 
     def __init__(self, plugins: DecidingPlugins) -> None:
         self._plugins = plugins
-        deciding = [*plugins.pre_filters, *(one for _, one in plugins.filters), *(one for one, _ in plugins.scores)]
-        self.suspects: dict[str, Any] = {
-            plugin.name: plugin for plugin in deciding if plugin.name in plugins.node_local and not is_shipped(plugin)
-        }
+        self.suspects = [plugin for plugin in plugins.all if plugin.node_local and not plugin.is_shipped]
         self._decisions = 0
         self._next = 1
 
@@ -69,10 +65,10 @@ class NodeLocalCheck:
         """
         if evaluation.cache_key() is not None:
             with evaluation.cycle.objects.plugin_values.paused():
-                for plugin in self.suspects.values():
+                for plugin in self.suspects:
                     self._check(plugin, evaluation, scored)
 
-    def _check(self, plugin: Any, evaluation: Evaluation, scored: IntArray | None) -> None:
+    def _check(self, plugin: PluginRecord, evaluation: Evaluation, scored: IntArray | None) -> None:
         plugins, table, kept = self._plugins, self._plugins.table, evaluation.kept
         alone = replace(
             plugins,
@@ -100,7 +96,7 @@ class NodeLocalCheck:
                 single = raw_scores_of(plugin, args, NodeView(table, scored[place]))
                 self._compare(plugin, "score", scored[place], raw[place], single)
 
-    def _compare(self, plugin: Any, method: str, rows: IntArray, expected: AnyArray, found: AnyArray) -> None:
+    def _compare(self, plugin: PluginRecord, method: str, rows: IntArray, expected: AnyArray, found: AnyArray) -> None:
         # Vectorised floating-point functions may round differently for arrays of different lengths.
         is_float = "f" in (expected.dtype.kind, found.dtype.kind)
         agrees = np.isclose(found, expected, rtol=1e-9, atol=1e-12, equal_nan=True) if is_float else found == expected

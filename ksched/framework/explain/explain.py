@@ -14,7 +14,7 @@ import numpy as np
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.evaluation import Filtered
-from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
+from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import NO_OPINION, PlainEvaluation, normalized, raw_scores_of, wants_score
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.decisions import Decision, ScoreDetail
@@ -118,7 +118,7 @@ class Explainer:
         for order, plugin in self.framework.deciding.filters:
             if plugin.name in self.outcome.skipped:
                 continue
-            result = call_plugin(plugin, "filter", *self.evaluation.args(plugin), NodeView(self.table))
+            result = plugin.call("filter", *self.evaluation.args(plugin), NodeView(self.table))
             codes = verdicts.encode(plugin, order, result, self.table.n)
             if codes is None:
                 self.statuses[plugin.name] = [None] * self.table.n
@@ -178,7 +178,7 @@ class Explainer:
         nodes = NodeView(self.table, rows)
         details, skipped = [], []
         for enabled in framework.profile.points["score"]:
-            plugin = framework.plugins[enabled.plugin.name]
+            plugin = framework.records[enabled.plugin.name]
             args = self.evaluation.args(plugin)
             if not len(rows) or not wants_score(plugin, args, nodes):
                 skipped.append(plugin.name)

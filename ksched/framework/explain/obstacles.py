@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError
-from ksched.framework.decide.invoke import call_plugin
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.objects import PODS
 from ksched.tables import NodeView
@@ -171,7 +171,7 @@ def _on(explainer: Explainer, blocked: Mapping[int, Status], row: int) -> Iterab
         status = statuses[row]
         if status is not None:
             rejected = True
-            yield _by_plugin(explainer, explainer.framework.plugins.get(name), status, row)
+            yield _by_plugin(explainer, explainer.framework.records.get(name), status, row)
     if row in blocked and not rejected:
         yield _nominated(explainer, blocked[row], row)
 
@@ -180,11 +180,11 @@ def _plain(status: Status, *more: str) -> Obstacle:
     return Obstacle(status.plugin, status.reasons, status.code is Code.UNSCHEDULABLE, (*status.reasons, *more))
 
 
-def _by_plugin(explainer: Explainer, plugin: Any, status: Status, row: int) -> Obstacle:
-    if not hasattr(plugin, "remedy"):
+def _by_plugin(explainer: Explainer, plugin: PluginRecord | None, status: Status, row: int) -> Obstacle:
+    if plugin is None or "remedy" not in plugin.hooks:
         return _plain(status)
     node = NodeView(explainer.table, np.array([row], dtype=np.intp))
-    results = call_plugin(plugin, "remedy", *explainer.evaluation.args(plugin), node)
+    results = plugin.call("remedy", *explainer.evaluation.args(plugin), node)
     if isinstance(results, str) or not all(isinstance(sentence, str) for sentence in results):
         raise PluginError(f"plugin {plugin.name}: remedy returned {results!r}", hint="return a list of sentences")
     remedies = tuple(results) or status.reasons

@@ -17,7 +17,7 @@ from ksched.errors import InputError, PluginError
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
 from ksched.framework.framework import Framework
-from ksched.framework.protocols import POINTS, implements
+from ksched.framework.protocols import POINTS
 
 _NEVER_COPIED = (type, ModuleType, FunctionType, BuiltinFunctionType)
 
@@ -110,14 +110,14 @@ def with_plugin(
     Weight 0 leaves it out of Score.
     """
     found = registry.of_class(plugin) if isinstance(plugin, type) else registry.find(plugin)
-    if "score" in points and points != tuple(POINTS) and not implements(found.cls, "score"):
+    if "score" in points and points != tuple(POINTS) and not found.record.implements("score"):
         raise InputError(f"plugin {found.name} does not score, so it has no weight")
     changed = {  # without other classes of this name
         point: tuple(e for e in entries if e.plugin.name != found.name or e.plugin.cls is found.cls)
         for point, entries in profile.points.items()
     }
     for point in points:
-        if implements(found.cls, point):
+        if found.record.implements(point):
             others = () if point in ("queueSort", "place") else profile.points[point]
             entries = tuple(e for e in others if e.plugin.name != found.name)
             new = () if point == "score" and not weight else (Enabled(found, weight),)

@@ -9,13 +9,13 @@ asks for the dropped ones itself, before each call. A replay starts again, so th
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.errors import PluginError
 from ksched.framework.jobs.fitting import fit_job
 from ksched.framework.jobs.states import WAITING
-from ksched.framework.protocols import is_shipped
+from ksched.framework.plugin_record import PluginRecord
 
 if TYPE_CHECKING:
     from ksched.framework.jobs.plan import JobPlan
@@ -36,10 +36,10 @@ class ConfirmedStarts:
         can_repeat_run: Whether the caller of the run handles :class:`ForgottenStart`.
     """
 
-    def __init__(self, policies: Sequence[Any], store: JobStore) -> None:
+    def __init__(self, policies: Sequence[PluginRecord], store: JobStore) -> None:
         self.keeps = False
         self.can_repeat_run = False
-        self._policies = {policy.name for policy in policies if not is_shipped(policy)}
+        self._policies = {policy.name for policy in policies if not policy.is_shipped}
         self._store = store
         self._changes = store.states.confirmed
 

@@ -66,6 +66,7 @@ class PlannedNodes:
     """Keeps pods on the nodes that the job policy allows. Profiles with a job policy get it automatically."""
 
     name = "PlannedNodes"
+    skips_unconcerned_pods = True
 
     def __init__(self) -> None:
         self.limits: dict[str, NodeLimits] = {}

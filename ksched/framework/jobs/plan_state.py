@@ -14,6 +14,7 @@ from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import line_of
+from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
@@ -29,7 +30,7 @@ class Change(NamedTuple):
 
     placement: Placement
     stops: bool
-    policy: Any
+    policy: PluginRecord
     """The plugin that decided it."""
     limits: Int64Array | None = None
     reason: str = ""
@@ -233,6 +234,6 @@ class PlanState:
         """Build the error for a decision that cannot be carried out."""
         return PluginError(
             f"plugin {self.policy.name}: job {self.jobs.pod(row).job} cannot run as planned at {self.now_s:g} s: "
-            f"{problem}{line_of(type(self.policy), 'plan_jobs')}",
+            f"{problem}{line_of(self.policy.cls, 'plan_jobs')}",
             hint=hint,
         )

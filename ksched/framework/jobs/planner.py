@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.jobs.capacity import Capacity, count_on_devices
 from ksched.framework.jobs.confirmed_starts import ConfirmedStarts
@@ -20,10 +19,11 @@ from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.placements import Placements
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.plugin_values import PluginValues
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
 from ksched.framework.preempt.budgets import DisruptionBudgets
-from ksched.framework.protocols import JOB_STAGES, job_stage
+from ksched.framework.protocols import JOB_STAGES
 from ksched.framework.status import Status
 from ksched.objects import PodDisruptionBudget
 from ksched.tables import NODE, USAGE, NodeView, PodView
@@ -52,18 +52,18 @@ class Planner:
 
     def __init__(self, framework: Framework) -> None:
         points = framework.profile.points
-        policies = [framework.plugins[enabled.plugin.name] for enabled in points["jobs"]]
-        self.policies = sorted(policies, key=lambda policy: JOB_STAGES.index(job_stage(policy)))
-        self.allocates = job_stage(self.policies[-1]) != "admit"
+        policies = framework.at["jobs"]
+        self.policies = sorted(policies, key=lambda policy: JOB_STAGES.index(policy.job_stage))
+        self.allocates = self.policies[-1].job_stage != "admit"
         """Whether a policy hands out capacity. Otherwise each job that is not held goes to the scheduling queue."""
-        self._admitting = [policy for policy in self.policies if job_stage(policy) == "admit"]
-        self.backfills = job_stage(self.policies[-1]) == "backfill"
+        self._admitting = [policy for policy in self.policies if policy.job_stage == "admit"]
+        self.backfills = self.policies[-1].job_stage == "backfill"
         self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = Capacity(framework.table, framework.profile)
         self.room = Room(self.capacity)
-        logs_completions = any(getattr(policy, "reads_completed_jobs", False) for policy in policies)
+        logs_completions = any(policy.reads_completed_jobs for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
-        has_quotas = any(getattr(policy, "has_quotas", False) for policy in policies)
+        has_quotas = any(policy.has_quotas for policy in policies)
         self.store.can_shrink = self.allocates and not has_quotas
         self.starting = self.store.states.starting
         self.confirmed = ConfirmedStarts(policies, self.store)
@@ -74,12 +74,12 @@ class Planner:
         """When the admission policies last asked for their next call, at which they may release jobs; 0 for never."""
         self.rounds: dict[Hashable, int] = {}
         self._earlier_rounds: dict[Hashable, int] = {}
-        self.resubmits: Callable[[Any], bool] = lambda policy: False
+        self.resubmits: Callable[[PluginRecord], bool] = lambda policy: False
         """Whether a pod without a controller is submitted again after a policy has stopped it."""
         self.warnings: dict[str, None] = {}
         self._framework = framework
-        self._placements = Placements(framework.profile, framework.plugins) if points["placementGenerate"] else None
-        self._topology = next((policy for policy in policies if job_stage(policy) == "topology"), None)
+        self._placements = Placements(framework.profile, framework.records) if points["placementGenerate"] else None
+        self._topology = next((policy for policy in policies if policy.job_stage == "topology"), None)
         self.has_domains = self._placements is not None or self._topology is not None
         self._now = 0
         self._planned_for = -1
@@ -124,7 +124,7 @@ class Planner:
                 self.confirmed.start_again(plan)
             rounds = self.rounds
             memories = len(plan.memories)
-            sizes = call_plugin(policy, "plan_jobs", plan, jobs, nodes)
+            sizes = policy.call("plan_jobs", plan, jobs, nodes)
             if self.rounds is not rounds:
                 plan.guesses.begins_round = True
                 plan.guesses.counts_round |= len(plan.memories) > memories
@@ -148,7 +148,7 @@ class Planner:
     @property
     def defers_starts(self) -> bool:
         """Whether the backfilling policy has promised nodes, so that only it may start jobs on free capacity."""
-        return getattr(self.policies[-1], "holds_reservations", False)
+        return self.policies[-1].holds_reservations
 
     def is_outdated(self) -> bool:
         """Return whether the node table has changed since the last plan."""
@@ -203,12 +203,16 @@ class Planner:
 
     def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
         """Ask the topology policy, if there is one, how it chooses the nodes of such pods."""
-        choose: NodeChooser | None = self._topology and call_plugin(self._topology, "node_chooser", pods, size)
+        if self._topology is None:
+            return None
+        choose: NodeChooser | None = self._topology.call("node_chooser", pods, size)
         return choose
 
     def chosen_fit(self, job: Job, least: int, placed: Sequence[int]) -> Fit | None:
         """Return the topology policy's replacement for ``capacity.fit``, if it chooses the nodes of this job."""
-        choose = self._topology and self.node_chooser([job.template, *job.pods.values()], len(job.shapes))
+        if self._topology is None:
+            return None
+        choose = self.node_chooser([job.template, *job.pods.values()], len(job.shapes))
         if choose is None:
             return None
         return lambda shapes, *rest: choose(NodeRequest(self.capacity, least, placed, shapes, *rest)) if shapes else []

@@ -8,15 +8,14 @@ PreFilter run again, or are notified by AddPod and RemovePod, for one row at a t
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any
 
 import numpy as np
 
 from ksched.framework.decide.columns import Watermark
 from ksched.framework.decide.evaluation import DecidingPlugins
-from ksched.framework.decide.invoke import call_plugin
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.status import Code, Status
 from ksched.tables import COUNTED, ChangeLog, NodeTable, NodeView, PlacedPod, PodView
@@ -45,7 +44,7 @@ class WhatIf:
     @cached_property
     def is_local(self) -> bool:
         """Whether all filters are node-local: then a row's verdict depends on that row alone."""
-        return all(getattr(plugin, "node_local", False) for _, plugin in self.filters)
+        return all(plugin.node_local for _, plugin in self.filters)
 
     def verdict_ids(self, rows: IntArray) -> Int32Array:
         """Return verdict of the first filter that rejects each row, int32; nominated pods are honoured. Local filters
@@ -91,7 +90,7 @@ class WhatIf:
         first = np.zeros(len(rows), dtype=np.int32)
         for order, plugin in self.filters:
             nodes = NodeView(self.table, rows)
-            answer = call_plugin(plugin, "filter", *self.args(plugin), nodes)
+            answer = plugin.call("filter", *self.args(plugin), nodes)
             self.reads |= nodes.reads
             verdicts = self.verdicts.encode(plugin, order, answer, len(rows))
             if verdicts is not None:
@@ -155,7 +154,7 @@ class NodeTrial:
         for _, plugin in self._what_if.filters:
             if _has_pre_filter_extensions(plugin):
                 self._cycle.plugin = plugin.name
-                call_plugin(plugin, method, self._cycle, self._what_if.pod, other.on_node(self._name), self._name)
+                plugin.call(method, self._cycle, self._what_if.pod, other.on_node(self._name), self._name)
 
     def _verdict_id(self) -> int:
         for order, plugin in self._what_if.filters:
@@ -164,27 +163,27 @@ class NodeTrial:
                 return found
         return PASSES
 
-    def _filter(self, order: int, plugin: Any) -> int:
+    def _filter(self, order: int, plugin: PluginRecord) -> int:
         what_if = self._what_if
         nodes = NodeView(what_if.table, self._row)
-        if getattr(plugin, "node_local", False):
-            result = call_plugin(plugin, "filter", *what_if.args(plugin), nodes)
+        if plugin.node_local:
+            result = plugin.call("filter", *what_if.args(plugin), nodes)
         else:
             cycle, pod = self._cycle, what_if.pod
             cycle.plugin = plugin.name
-            if self._stale and hasattr(plugin, "pre_filter") and not _has_pre_filter_extensions(plugin):
-                answer = call_plugin(plugin, "pre_filter", cycle, pod)
+            if self._stale and "pre_filter" in plugin.hooks and not _has_pre_filter_extensions(plugin):
+                answer = plugin.call("pre_filter", cycle, pod)
                 if isinstance(answer, Status) and answer.code is Code.SKIP:
                     return PASSES
                 if isinstance(answer, Status) and answer.rejected:
                     return what_if.verdicts.id(Verdict(plugin.name, answer.code, answer.reasons, order))
-            result = call_plugin(plugin, "filter", cycle, pod, nodes)
+            result = plugin.call("filter", cycle, pod, nodes)
         codes = what_if.verdicts.encode(plugin, order, result, 1)
         return PASSES if codes is None else int(codes[0])
 
 
-def _has_pre_filter_extensions(plugin: Any) -> bool:
-    return hasattr(plugin, "add_pod") and hasattr(plugin, "remove_pod")
+def _has_pre_filter_extensions(plugin: PluginRecord) -> bool:
+    return "add_pod" in plugin.hooks and "remove_pod" in plugin.hooks
 
 
 class TouchedRows:

@@ -10,7 +10,6 @@ from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.cluster import ClusterConfig
 from ksched.framework import Framework
 from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.framework.protocols import is_shipped
 from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
 from ksched.objects import Deployment, KubeObject, Pod
 from ksched.objects.core.tolerations import NO_EXECUTE
@@ -120,7 +119,7 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
 
 def _filters_as_kubelets_do(framework: Framework) -> bool:
     """Return whether a profile never places a pod that a kubelet would reject."""
-    shipped = {plugin.name for _, plugin in framework.deciding.filters if is_shipped(plugin)}
+    shipped = {plugin.name for _, plugin in framework.deciding.filters if plugin.is_shipped}
     ignores = any(
         value for key, value in framework.profile.args.get("NodeResourcesFit", {}).items() if "ignored" in key
     )

@@ -21,9 +21,9 @@ from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.direct import DirectChoice
-from ksched.framework.protocols import declares, is_shipped, serves_only_gangs
+from ksched.framework.decide.uncached import is_dormant
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
-from ksched.framework.signing import signs_retries
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import RowOwner
@@ -69,8 +69,8 @@ class Placement(Dispatcher):
         self._choices: dict[str, DirectChoice | None] = {}
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
-        order = first.plugins[first.profile.points["queueSort"][0].plugin.name]
-        if Shortcut.QUEUE_BYPASS.is_on() and signs_retries(order) and not first.order_changes:
+        order = first.at["queueSort"][0]
+        if Shortcut.QUEUE_BYPASS.is_on() and "retry_signature" in order.hooks and not first.order_changes:
             scheduler.dispatcher = self
             first.pods.before_listing = self.enqueue
 
@@ -275,26 +275,24 @@ class Placement(Dispatcher):
 def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodView) -> _Route | None:
     """Return None if a plugin takes part in queueing, permitting or binding pods of this spec that are in no gang."""
 
-    def acting(point: str) -> list[object]:
-        # A shipped plugin that is dormant waits for kinds of object that the direct path does not have.
+    # A dormant plugin waits for kinds of object that the direct path does not have, so it stays dormant.
+    contents = framework.objects.kinds_seen, framework.table.counts.any_terms
+
+    def acting(point: str) -> list[PluginRecord]:
         return [
             plugin
             for plugin in framework.plugins_for(point, pod)
-            if not serves_only_gangs(plugin) and not (is_shipped(plugin) and framework.is_dormant(plugin, pod))
+            if not plugin.only_gangs and not (plugin.dormant_at_all_points and is_dormant(plugin, pod, contents))
         ]
 
     binders = framework.plugins_for("bind", pod)
-    is_default = len(binders) == 1 and is_shipped(binders[0]) and binders[0].name == "DefaultBinder"
-    permits = [framework.plugins[enabled.plugin.name] for enabled in framework.profile.points["permit"]]
-    if not is_default or not all(map(serves_only_gangs, permits)) or framework.plan is not None:
+    if len(binders) != 1 or not binders[0].only_posts_binding or framework.plan is not None:
         return None
-    if acting("preEnqueue") or acting("preBind"):
+    if acting("preEnqueue") or acting("preBind") or not all(plugin.only_gangs for plugin in framework.at["permit"]):
         return None
-    reserves = bool(acting("reserve"))
-    of_gangs = filter(serves_only_gangs, framework.plugins.values())
-    takes_gangs = not reserves and all(
-        is_shipped(plugin) and declares(plugin, "passes_whole_gangs") for plugin in of_gangs
-    )
+    reserving = acting("reserve")
+    of_gangs = [plugin for plugin in framework.records.values() if plugin.only_gangs]
+    takes_gangs = not reserving and all(plugin.passes_whole_gangs for plugin in of_gangs)
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
-    is_direct = not framework.explains and all(getattr(plugin, "node_local", False) for plugin in acting("reserve"))
-    return _Route(framework, choice, reserves, takes_gangs, is_direct)
+    is_direct = not framework.explains and all(plugin.node_local for plugin in reserving)
+    return _Route(framework, choice, bool(reserving), takes_gangs, is_direct)

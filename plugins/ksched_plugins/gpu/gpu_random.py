@@ -21,6 +21,7 @@ class GpuRandom(Random):
     """
 
     name = "GpuRandom"
+    score_is_pure = True
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Choose a random feasible device for a share, or the first free ones for whole devices."""

@@ -13,6 +13,7 @@ class DefaultBinder:
     """Posts a Binding of the pod to the chosen node."""
 
     name = "DefaultBinder"
+    only_posts_binding = True
     node_local = True
 
     def bind(self, cycle: Cycle, pod: PodView, node_name: str, handle: Handle) -> Status | None:

@@ -91,6 +91,8 @@ class DynamicResources:
     """Rejects nodes where the pod's claims cannot be used, or no devices are left for them."""
 
     name = "DynamicResources"
+    dormant_at_all_points = True
+    score_is_pure = True
     skips_hopeless_groups = True
     Args = DynamicResourcesArgs
     normalizer = DefaultNormalizer()

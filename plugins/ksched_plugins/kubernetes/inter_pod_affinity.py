@@ -68,6 +68,7 @@ class InterPodAffinity:
     """Filters by required terms of the pod and required anti-affinity of others, scores by everything preferred."""
 
     name = "InterPodAffinity"
+    score_is_pure = True
     pre_filter_never_rejects = True
     Args = InterPodAffinityArgs
 

@@ -112,6 +112,7 @@ class NodeResourcesFit:
     """Rejects nodes with insufficient resources and scores the rest by the configured strategy."""
 
     name = "NodeResourcesFit"
+    filters_only_by_resources = True
     node_local = True
     Args = NodeResourcesFitArgs
 

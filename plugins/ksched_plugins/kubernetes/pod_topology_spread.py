@@ -132,6 +132,7 @@ class PodTopologySpread:
     """Filters by DoNotSchedule constraints, scores by ScheduleAnyway constraints."""
 
     name = "PodTopologySpread"
+    score_is_pure = True
     pre_filter_never_rejects = True
     Args = PodTopologySpreadArgs
 

@@ -204,6 +204,7 @@ class VolumeBinding:
     """Rejects nodes that cannot reach the pod's volumes, or where none can be found or provisioned for its claims."""
 
     name = "VolumeBinding"
+    score_is_pure = True
     Args = VolumeBindingArgs
 
     def __init__(self, args: VolumeBindingArgs, features: Features = DEFAULT_FEATURES) -> None:

@@ -22,6 +22,7 @@ class AlignedEndTimes:
     """
 
     name = "AlignedEndTimes"
+    score_is_pure = True
     normalizer = BestOnlyNormalizer()
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:

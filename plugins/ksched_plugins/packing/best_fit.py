@@ -20,6 +20,7 @@ class BestFit:
     """
 
     name = "BestFit"
+    score_is_pure = True
     normalizer = MinMaxNormalizer()
     Args = FitArgs
 

@@ -22,6 +22,7 @@ class FirstFit:
     """
 
     name = "FirstFit"
+    score_is_pure = True
     prefers_first_name = True
     """Lets the direct path choose without calling :meth:`score`, if this is the only Score plugin."""
 

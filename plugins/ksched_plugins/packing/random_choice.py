@@ -21,6 +21,7 @@ class Random:
     """
 
     name = "Random"
+    score_is_pure = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Give 100 to a random node, drawn independently of row order, int64[n]."""

@@ -19,6 +19,7 @@ class WorstFit:
     """
 
     name = "WorstFit"
+    score_is_pure = True
     normalizer = MinMaxNormalizer()
     Args = FitArgs
 

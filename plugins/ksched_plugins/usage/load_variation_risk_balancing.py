@@ -30,6 +30,7 @@ class LoadVariationRiskBalancing:
     """
 
     name = "LoadVariationRiskBalancing"
+    score_is_pure = True
     Args = LoadVariationRiskBalancingArgs
 
     def __init__(self, args: LoadVariationRiskBalancingArgs) -> None:

@@ -40,6 +40,7 @@ class LowRiskOverCommitment:
     """
 
     name = "LowRiskOverCommitment"
+    score_is_pure = True
     Args = LowRiskOverCommitmentArgs
 
     def __init__(self, args: LowRiskOverCommitmentArgs) -> None:

@@ -54,6 +54,7 @@ class TargetLoadPacking:
     """
 
     name = "TargetLoadPacking"
+    score_is_pure = True
     Args = TargetLoadPackingArgs
 
     def __init__(self, args: TargetLoadPackingArgs) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from ksched.framework import Framework, Profile, Status, TieBreak
 from ksched.framework.configure.profile import Enabled
 from ksched.framework.configure.registry import PluginClass
-from ksched.framework.protocols import POINTS, implements
+from ksched.framework.protocols import POINTS
 from ksched.objects import Node
 from ksched.tables import NodeTable, PodView
 from ksched.tables.factories import make_node, make_pod
@@ -35,7 +35,7 @@ def profile(
     """A profile of ``classes`` in this order, enabled wherever they implement a point."""
     found = [PluginClass(cls.name, cls, f"{cls.__module__}:{cls.__qualname__}") for cls in (*classes, Order)]
     points = {
-        point: tuple(Enabled(p, (weights or {}).get(p.name, 1)) for p in found if implements(p.cls, point))
+        point: tuple(Enabled(p, (weights or {}).get(p.name, 1)) for p in found if p.record.implements(point))
         for point in POINTS
     }
     return Profile("default-scheduler", percentage, points, args or {})

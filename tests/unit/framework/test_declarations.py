@@ -1,10 +1,37 @@
-"""A promise that lets ksched skip a plugin's hooks counts only if it is true, and the class's own."""
+"""Declarations are read in one place, by their values. Each field of the record joins these tests by itself."""
+
+import ast
+import dataclasses
+import inspect
+import re
+from functools import cache, cached_property
+from itertools import pairwise
+from pathlib import Path
 
 import pytest
 
 import ksched
-from ksched.framework import Status
-from ksched.framework.protocols import serves_only_gangs
+from ksched.errors import InputError
+from ksched.framework import Status, plugin_record
+from ksched.framework.configure import registry
+from ksched.framework.mistakes import hooks
+from ksched.framework.plugin_record import DECLARATIONS, PluginRecord, read_plugin
+
+DEFAULTS = {field.name: field.default for field in dataclasses.fields(PluginRecord)}
+FLAGS = [name for name in DECLARATIONS if isinstance(DEFAULTS[name], bool)]
+
+
+def declaring(attribute, value):
+    """Create a class with a declaration, and with the hook that this concerns."""
+    hook = DECLARATIONS[attribute].hook or "score"
+    method = eval(f"lambda {', '.join(['self', *hooks().get(hook, ())])}: None")
+    return type("Mine", (), {"name": "Mine", hook: method, attribute: value})
+
+
+@cache
+def other_sources():
+    files = set(Path(ksched.__file__).parent.rglob("*.py")) - {Path(plugin_record.__file__)}
+    return "\n".join(file.read_text(encoding="utf-8") for file in sorted(files))
 
 
 class NotBefore:
@@ -15,11 +42,60 @@ class NotBefore:
         return Status.unschedulable("too early") if cycle.now < 50e9 else None
 
 
-def test_a_promise_is_read_by_its_value_and_not_inherited():
-    promising = type("Promising", (), {"only_gangs": True})
-    heir = type("Heir", (promising,), {})
-    computed = type("Computed", (), {"only_gangs": property(lambda self: False)})
-    assert [serves_only_gangs(cls()) for cls in (promising, heir, computed, NotBefore)] == [True, False, False, False]
+@pytest.mark.parametrize("flag", FLAGS)
+def test_a_flag_is_read_by_its_value(flag):
+    for value in (True, False):
+        for written in (value, int(value), property(lambda self, value=value: value)):
+            assert getattr(read_plugin(declaring(flag, written)()), flag) is value
+
+
+@pytest.mark.parametrize("flag", FLAGS)
+def test_a_flag_that_would_always_count_as_true_is_refused(flag):
+    for written in ("False", lambda self: False):
+        with pytest.raises(InputError, match=f"plugin Mine: {flag} is"):
+            read_plugin(declaring(flag, written))
+
+
+@pytest.mark.parametrize(
+    ("attribute", "value"), [("required_node_labels", "rack"), ("normalizer", "minmax"), ("job_stage", "first")]
+)
+def test_an_invalid_setting_is_refused_when_the_class_is_looked_up(attribute, value):
+    with pytest.raises(InputError, match=f"{attribute} is '{value}'"):
+        registry.of_class(declaring(attribute, value))
+
+
+def test_a_subclass_inherits_settings_but_no_promises():
+    base = registry.find("Coscheduling").record
+    heir = read_plugin(type("Heir", (base.cls,), {}))
+    assert base.only_gangs and base.passes_whole_gangs and "retry_signature" in base.hooks
+    assert not (heir.only_gangs or heir.passes_whole_gangs or "retry_signature" in heir.hooks)
+    assert heir.keeps_gangs
+
+
+@pytest.mark.parametrize("descriptor", [property, cached_property])
+def test_a_property_of_a_class_declares_nothing(descriptor):
+    assert not read_plugin(declaring("node_local", descriptor(lambda self: True))).node_local
+
+
+def test_a_plugin_may_use_the_names_that_concern_other_hooks():
+    record = read_plugin(type("Mine", (NotBefore,), {"normalizer": "l2", "job_stage": 3})())
+    assert (record.normalizer, record.job_stage) == (None, "allocate")
+
+
+def test_each_optional_field_is_a_documented_declaration():
+    body = ast.parse(inspect.getsource(PluginRecord)).body[0].body
+    documented = {a.target.id for a, b in pairwise(body) if isinstance(a, ast.AnnAssign) and isinstance(b, ast.Expr)}
+    optional = {name for name, default in DEFAULTS.items() if default is not dataclasses.MISSING}
+    assert optional == set(DECLARATIONS) <= documented
+
+
+def test_each_declaration_is_used():
+    assert [name for name in DECLARATIONS if f".{name}" not in other_sources()] == []
+
+
+def test_nothing_else_probes_a_plugin():
+    probed = re.findall(r'attr\([^,\n]+, "(\w+)"', other_sources())
+    assert not {*DECLARATIONS, *hooks()}.intersection(probed)
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from ksched.framework.configure.registry import find as find_plugin
 from ksched.framework.configure.registry import of_class, registered
 from ksched.framework.decide.invoke import raw_scores
 from ksched.framework.mistakes import check_methods, meant_methods, misspelt
+from ksched.framework.plugin_record import read_plugin
 from tests.unit.messages import Mentions
 
 # mypy: disable-error-code="no-untyped-def"
@@ -156,5 +157,5 @@ def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -
 )
 def test_what_is_no_array_is_told_how_to_become_one(scores: object, write: str) -> None:
     with pytest.raises(PluginError) as raised:
-        raw_scores(Filters(), scores, 2)
+        raw_scores(read_plugin(Filters()), scores, 2)
     assert write in str(raised.value)

@@ -7,6 +7,7 @@ import pytest
 import ksched
 from ksched.cli.diff_text import print_diff
 from ksched.contract.check import cost_notes
+from ksched.framework.plugin_record import read_plugin
 from ksched.inspection.recorded_choices import RecordedChoices
 from ksched.inspection.reopen import find_run
 from ksched.runs.recording import decision_log
@@ -106,4 +107,4 @@ def test_the_plugin_check_names_what_prevents_bulk_retries():
 
     class Derived(Signing): ...
 
-    assert [len(list(cost_notes(cls()))) for cls in (Uncached, Local, Signing, Derived)] == [1, 0, 0, 1]
+    assert [len(list(cost_notes(read_plugin(cls())))) for cls in (Uncached, Local, Signing, Derived)] == [1, 0, 0, 1]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
@@ -14,10 +14,11 @@ from ksched.errors import KschedError
 from ksched.features.autoscaling.descheduler.evictor import Evictor, Limits, ready_nodes
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
-from ksched.framework.decide.invoke import call_plugin, ignoring_division_by_zero
+from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.listers import Listers
 from ksched.framework.mistakes import plugin_error
+from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.objects.apis.scheduling import PriorityClass
 from ksched.objects.wellknown import FAILED
 from ksched.sim.kernel import SECOND
@@ -28,7 +29,7 @@ from ksched.tables.arrays import BoolArray
 class Strategy(NamedTuple):
     """A plugin by the contract of :mod:`ksched.framework.descheduling`, and the evictor of its profile."""
 
-    plugin: Any
+    plugin: object
     evictor: EvictorOptions
 
 
@@ -51,7 +52,7 @@ class Descheduler:
         self._client = client
         self._snapshot = snapshot
         self._options = options
-        self._strategies = strategies
+        self._strategies = [(read_plugin(plugin), evictor) for plugin, evictor in strategies]
         if any(strategy.evictor.priority_threshold_class for strategy in strategies):
             client.informer(PriorityClass, on_add=snapshot.objects.put, on_delete=snapshot.objects.remove)
         self._wait()
@@ -67,7 +68,7 @@ class Descheduler:
         nodes = NodeView(table, None if len(rows) == table.n else rows)
         for method in STRATEGY_POINTS.values() if rows else ():
             for plugin, rules in self._strategies:
-                if hasattr(plugin, method):
+                if method in plugin.hooks:
                     cycle = Round(self._clock, self._snapshot, nodes, rules)
                     for pod in _selected(plugin, method, nodes, cycle):
                         if cycle.may_evict(pod) and limits.take(pod):
@@ -75,8 +76,8 @@ class Descheduler:
         self._wait()
 
 
-def _selected(plugin: Any, method: str, nodes: NodeView, cycle: Round) -> list[PodView]:
-    answer = call_plugin(plugin, method, nodes, cycle)
+def _selected(plugin: PluginRecord, method: str, nodes: NodeView, cycle: Round) -> list[PodView]:
+    answer = plugin.call(method, nodes, cycle)
     try:
         return list(answer or ())  # a generator does its work only now
     except KschedError:

@@ -15,7 +15,7 @@ from ksched.framework import SchedulerConfiguration, Status, default_configurati
 from ksched.framework.configure.profile import Enabled, Profile
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.kubernetes.version import kubernetes_version
-from ksched.framework.protocols import POINTS, implements
+from ksched.framework.protocols import POINTS
 from ksched.objects import Node, Pod, parse
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
@@ -26,7 +26,7 @@ def with_plugins(*classes: type, name: str = "default-scheduler", kubernetes: st
     base = default_configuration(kubernetes).profiles[0]
     found = [PluginClass(cls.name, cls, f"{cls.__module__}:{cls.__qualname__}") for cls in classes]
     points = {
-        point: (*base.points[point], *(Enabled(p) for p in found if implements(p.cls, point))) for point in POINTS
+        point: (*base.points[point], *(Enabled(p) for p in found if p.record.implements(point))) for point in POINTS
     }
     return replace(base, scheduler_name=name, points=points)
 

@@ -1,0 +1,204 @@
+"""The record of a plugin: its hooks and declarations, read and validated once. Nothing else probes a plugin.
+
+To add a declaration, add a field to :class:`PluginRecord`. It is either a *setting*, which says how ksched is to treat
+the plugin, or a *promise*, which lets a shortcut leave out calls. A subclass may break a promise, so it inherits none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, NamedTuple
+
+from ksched.errors import InputError, KschedError
+from ksched.framework.descheduling import STRATEGY_POINTS
+from ksched.framework.mistakes import hooks, plugin_error
+from ksched.framework.normalizers import Normalizer
+from ksched.framework.protocols import JOB_STAGES, POINTS, has_method, is_shipped
+from ksched.tables import PodView
+
+_HOOKS_WITHOUT_PROTOCOL = ("normalize_placement_score", "connect_workloads", "required_resources", "concerns")
+_HOOKS = (*hooks(), *STRATEGY_POINTS.values(), *_HOOKS_WITHOUT_PROTOCOL)
+_PROMISING_HOOKS = frozenset({"is_dormant", "retry_signature"})
+_DEFAULT_BATCH_SIZE = 100
+
+
+class Declaration(NamedTuple):
+    """How an attribute of a plugin is read."""
+
+    parse: Callable[[Any], Any]
+    """Returns the value for the record, or raises ValueError with what was expected."""
+    hook: str | None
+    """The hook that it concerns. A plugin without that hook may use the name for anything."""
+    is_inherited: bool
+
+
+def _flag(value: Any) -> bool:
+    if isinstance(value, str) or callable(value):  # either would count as true, whatever it says
+        raise ValueError("True or False")
+    return bool(value)
+
+
+def _sequence(value: Any) -> tuple[Any, ...]:
+    if isinstance(value, str) or not hasattr(value, "__iter__"):
+        raise ValueError("a list or tuple")
+    return tuple(value)
+
+
+def _pairs(value: Any) -> tuple[Any, ...]:
+    return tuple(value.items()) if isinstance(value, Mapping) else ()
+
+
+def _stage(value: Any) -> str:
+    if value not in JOB_STAGES:
+        raise ValueError(f"one of {', '.join(JOB_STAGES)}")
+    return str(value)
+
+
+def _normalizer(value: Any) -> Any:
+    if not (hasattr(value, "apply") and hasattr(value, "inputs")):
+        raise ValueError("a normalizer, such as MinMaxNormalizer()")
+    return value
+
+
+def _setting(default: Any = False, parse: Callable[[Any], Any] = _flag, *, hook: str | None = None) -> Any:
+    return field(default=default, metadata={"declaration": Declaration(parse, hook, is_inherited=True)})
+
+
+def _promise(*, hook: str | None = None) -> Any:
+    return field(default=False, metadata={"declaration": Declaration(_flag, hook, is_inherited=False)})
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class PluginRecord:
+    """A plugin as the framework sees it. The fields from ``node_local`` on are its attributes of the same names."""
+
+    name: str
+    instance: Any
+    """The plugin, or its class while a profile is being resolved."""
+    cls: type
+    hooks: frozenset[str]
+    """The names of the methods that ksched may call."""
+    is_shipped: bool
+    """Whether ksched's own tests cover it, so that a run need not watch it for mistakes."""
+
+    node_local: bool = _setting()
+    """A node's result depends only on that node and the pod's signature. It is inherited, since runs check it."""
+    normalizer: Normalizer | None = _setting(None, _normalizer, hook="score")  # noqa: RUF009  # it returns a field
+    """Turns raw scores into 0..100, in place of ``normalize_score``."""
+    order_changes: bool = _setting(hook="queue_sort_key")
+    """Sort keys may change while pods wait."""
+    skips_hopeless_groups: bool = _setting(hook="post_filter")
+    """PostFilter finds no victims unless a pod of lower priority runs."""
+    keeps_gangs: bool = _setting(hook="permit")
+    """It schedules gangs, so an experiment does not add Coscheduling."""
+    delegates: tuple[tuple[str, str], ...] = _setting((), _pairs)
+    """Extension points, each with the plugin that acts for this one if a profile names it there."""
+    cluster_wide_state: bool | None = _setting(None)
+    """Its state must cover all pods, so several schedulers are refused. By default that holds for job policies."""
+    required_node_labels: tuple[str, ...] = _setting((), _sequence)
+    """Label keys that some node must have."""
+
+    job_stage: str = _setting("allocate", _stage, hook="plan_jobs")
+    """When it runs among the job policies."""
+    restricts_nodes: bool = _setting(hook="plan_jobs")
+    """It calls ``plan.require_labels``."""
+    has_quotas: bool = _setting(hook="plan_jobs")
+    """It admits jobs by quotas, which count only submitted pods."""
+    reads_completed_jobs: bool = _setting(hook="plan_jobs")
+    """It reads ``jobs.completed``, which is not kept otherwise."""
+    saves_work: bool = _setting(True, hook="plan_jobs")
+    """The jobs that it stops keep their progress, unless the experiment has a rule for that."""
+    named_owners: tuple[tuple[str, str], ...] = _setting((), _sequence, hook="plan_jobs")
+    """Columns and values from its arguments. A run warns of those that no job has."""
+    topology_levels: tuple[str, ...] = _setting((), _sequence, hook="plan_jobs")
+    """The levels of a topology policy, widest first."""
+    required_level: str | None = _setting(None, str, hook="plan_jobs")
+    """A level within one domain of which it keeps gangs."""
+
+    only_gangs: bool = _promise()
+    """Its hooks do nothing for a pod that is in no gang."""
+    passes_whole_gangs: bool = _promise(hook="permit")
+    """It needs no call for a complete gang whose pods all find nodes."""
+    pre_filter_never_rejects: bool = _promise(hook="pre_filter")
+    """PreFilter only prepares or skips Filter."""
+    filters_only_by_resources: bool = _promise(hook="required_resources")
+    """Filter rejects exactly the nodes that lack the amounts in ``required_resources(pod)``."""
+    skips_unconcerned_pods: bool = _promise(hook="concerns")
+    """PreFilter skips the pods for which ``concerns(pod)`` is false."""
+    dormant_at_all_points: bool = _promise(hook="is_dormant")
+    """For a pod that ``is_dormant`` holds for, PreEnqueue, Reserve and PreBind do nothing either."""
+    score_is_pure: bool = _promise(hook="score")
+    """Leaving out a call of Score changes no later result, and it reads nothing about other pending pods."""
+    prefers_first_name: bool = _promise(hook="score")
+    """Its only best node is the feasible one whose name sorts first."""
+    only_posts_binding: bool = _promise(hook="bind")
+    """Bind does nothing but call ``handle.bind``."""
+
+    @property
+    def batch_size(self) -> int:
+        """The most pods that Place is given. A plugin may change it during a run."""
+        return getattr(self.instance, "batch_size", _DEFAULT_BATCH_SIZE)
+
+    @property
+    def holds_reservations(self) -> bool:
+        """Whether a backfilling policy has promised nodes to jobs at the moment."""
+        return getattr(self.instance, "holds_reservations", False)
+
+    def implements(self, point: str) -> bool:
+        """Return whether the plugin has the hook of an extension point."""
+        return POINTS[point] in self.hooks
+
+    def call(self, hook: str, *args: Any) -> Any:
+        """Call a hook. An exception becomes a PluginError with the original as its cause."""
+        try:
+            return getattr(self.instance, hook)(*args)
+        except KschedError:
+            raise
+        except (Exception, SystemExit) as error:
+            raise plugin_error(self, hook, args, error) from error
+
+    def always_skips(self, point: str, pod: PodView) -> bool:
+        """Return whether the plugin declares that it does nothing at a point for pods of this signature."""
+        return "skips" in self.hooks and bool(self.call("skips", point, pod))
+
+
+DECLARATIONS: Mapping[str, Declaration] = {
+    member.name: member.metadata["declaration"] for member in fields(PluginRecord) if member.metadata
+}
+
+
+def read_plugin(plugin: Any) -> PluginRecord:
+    """Read a plugin or its class. The record of a class lacks what properties and the constructor declare.
+
+    Raises:
+        InputError: A declaration has an invalid value.
+    """
+    cls = plugin if isinstance(plugin, type) else type(plugin)
+    name = getattr(plugin, "name", cls.__name__)
+    own_hooks = _hooks_of(plugin, cls)
+    declared = {}
+    for attribute, declaration in DECLARATIONS.items():
+        if declaration.hook is not None and declaration.hook not in own_hooks:
+            continue
+        if not declaration.is_inherited and attribute not in vars(cls):
+            continue
+        value = getattr(plugin, attribute, None)
+        needs_instance = hasattr(type(value), "__get__") and not callable(value)  # a property or slot of a class
+        if value is None or needs_instance:
+            continue
+        try:
+            declared[attribute] = declaration.parse(value)
+        except ValueError as expected:
+            shown = f"a {type(value).__name__}" if callable(value) else repr(value)
+            raise InputError(f"plugin {name}: {attribute} is {shown}", hint=f"set it to {expected}") from None
+    return PluginRecord(name, plugin, cls, own_hooks, is_shipped(cls), **declared)
+
+
+def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
+    names = {hook for hook in _HOOKS if has_method(plugin, hook)}
+    names -= _PROMISING_HOOKS.difference(vars(cls))
+    # A subclass of a shipped job policy may reject pods, and then relies on the events that its base has retired.
+    if not is_shipped(cls) and callable(getattr(plugin, "events_to_register", None)):
+        names.add("events_to_register")
+    return frozenset(names)
