@@ -19,7 +19,8 @@ from ksched.cluster.kubelet.fleet import Kubelets
 from ksched.cluster.kubelet.runtime.registry import ImagesConfig, Registry
 from ksched.cluster.proxy.config import ProxyConfig
 from ksched.cluster.scheduler.api_port import PortOrClient
-from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.cluster.scheduler.scheduler_model import SchedulerModel
 from ksched.common.options import Options
 from ksched.common.times import EPOCH
 from ksched.errors import InputError

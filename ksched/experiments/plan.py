@@ -277,7 +277,7 @@ class _Resolver:
                 advice = "give the other policies disable: [Kueue]"
                 warnings.warn(f"{where}: an external scheduler runs without the trace's quotas: {advice}", stacklevel=2)
             external, passive = external_scheduler(model, source.data, folder, where), replace(source, data={})
-            policy = _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {}, [])
+            policy = _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {})
         else:
             if trace.queues:
                 source = under_recorded_queues(source, json.loads(trace.queues), enable=enforces_quotas)

@@ -21,7 +21,7 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation, is_cached
 from ksched.framework.decide.direct import DirectChoice
-from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Found, Scored, ScoresOfRows, counts_of
+from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
 from ksched.framework.decide.selection import NodeOrder, TieBreak
@@ -102,7 +102,8 @@ class Framework(BindingCycle):
         """The plan of the Place plugin, if there is one."""
         self.explains = True
         """Whether a decision that finds a node also has its score, the number of feasible nodes and the rejections."""
-        self._searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
+        self.searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
+        """Whether the plugins alone choose among all nodes: there is no batch, extender or sample."""
         self._check: NodeLocalCheck | None = None
         self._enqueuing: PluginsBySpec = Memo()
         sorter = self.at["queueSort"][0]
@@ -177,78 +178,76 @@ class Framework(BindingCycle):
         decision = Decision(pod, Outcome.UNSCHEDULABLE, cycle.time_ns, cycle.attempt, self.table.n, 0)
         if not self.table.n:
             return self._without_nodes(decision, cycle)
+
+        # PreFilter may reject the pod before any node is looked at.
         evaluation = self.evaluation(pod, cycle)
-        outcome = evaluation.pre_filter()
-        if outcome.status is not None:
+        status = evaluation.pre_filter().status
+        if status is not None:
             cycle.failure = Failure(evaluation, None, None)
-            return self._rejected_everywhere(decision, outcome.status)
-        is_checked = self._check is not None and self._check.is_due()
-        is_nominated = bool(pod.nominated_node)
+            return self._rejected_everywhere(decision, status)
 
-        # If all nodes are candidates on equal terms, cached totals can give the answer.
-        if self._searches_all and not (is_checked or is_nominated or outcome.narrowing or self.nominator.concerns(pod)):
-            best = evaluation.search(needs_scores=self.explains)
-            if best is not None:
-                return self._conclude(decision, evaluation, best, top)
-
-        scored_rows = None
-        try:
-            # As upstream, a nominated node that fits is taken without a look at the others.
-            nominated = self.filter_nominated_node(evaluation) if is_nominated else None
-            if nominated is not None and nominated.count:
-                filtered = nominated
-            elif self.plan is not None:
-                filtered = self.plan.search(evaluation)
-            else:
-                filtered = self.search(evaluation)
-            failure = self.verdicts.error(filtered.nodes_by_verdict)
-            if failure is not None:
-                text = f'running "{failure.plugin}" filter plugin: {", ".join(failure.reasons)}'
-                return self._rejected_everywhere(decision, Status.error(text).by(failure.plugin))
-            if filtered.count:
-                scored = self._score(evaluation, filtered)
-                self._choose(decision, scored, cycle, top)
-                scored_rows = scored.rows
-        except ExtenderError as error:
-            return self._rejected_everywhere(decision, Status.error(str(error)))
-        if is_checked and self._check is not None and filtered.rows is None:
-            self._check.check(evaluation, scored_rows)
-
-        counts = filtered.nodes_by_verdict
-        if nominated is not None and nominated.rows is not None and filtered.rows is not None:
-            is_excluded = nominated.rows[0] not in filtered.rows
-            if is_excluded:  # by PreFilter, but it was evaluated
-                counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
-        decision.evaluated = sum(counts.values())
-        decision.feasible = filtered.count
-        decision.tally = Tally(self.verdicts, counts)
-        if not filtered.count:
-            cycle.failure = Failure(evaluation, filtered, nominated)
-            asked = () if nominated is None else (self.verdicts[int(nominated.first[0])].plugin,)
-            if outcome.narrowing:
-                self._count_excluded(decision, (*outcome.narrowing, *asked))
-            decision.plugins |= {*asked}
+        if not self._decide_from_totals(decision, evaluation, top):
+            try:
+                self._filter_and_score(decision, evaluation, top)
+            except ExtenderError as error:
+                return self._rejected_everywhere(decision, Status.error(str(error)))
         return decision
+
+    def _filter_and_score(self, decision: Decision, evaluation: Evaluation, top: int) -> None:
+        """Find the feasible nodes, score them, and select the best (upstream: schedulePod)."""
+        # A pod that has preempted others takes the node that they left, without a look at the rest.
+        nominated = self.filter_nominated_node(evaluation)
+        if nominated is not None and nominated.count:
+            filtered = nominated
+        elif self.plan is not None:
+            filtered = self.plan.search(evaluation)
+        else:
+            filtered = self.search(evaluation)
+
+        # An error on any node ends the attempt, even if other nodes are feasible.
+        error = self.verdicts.error(filtered.nodes_by_verdict)
+        if error is not None:
+            text = f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}'
+            self._rejected_everywhere(decision, Status.error(text).by(error.plugin))
+            return
+
+        if filtered.count:
+            scored = self._score(evaluation, filtered)
+            self._choose(decision, scored, evaluation.cycle, top)
+        self._record_search(decision, evaluation, filtered, nominated)
+        if self._check is not None:
+            self._check.after_decision(evaluation, filtered)
+
+    def _decide_from_totals(self, decision: Decision, evaluation: Evaluation, top: int) -> bool:
+        """Shortcut: do what :meth:`_filter_and_score` would from cached totals, and return whether there were any."""
+        pod = evaluation.pod
+        # The totals know neither nominated pods nor a search of only some nodes.
+        if not self.searches_all or pod.nominated_node or evaluation.outcome.narrowing or self.nominator.concerns(pod):
+            return False
+        if self._check is not None and self._check.is_due:
+            return False
+        result = evaluation.search(needs_scores=self.explains)
+        if result is None:
+            return False
+        if self._check is not None:
+            self._check.count_unchecked()
+        first, scored, tied = result
+        decision.evaluated = decision.nodes
+        if scored is None:
+            self._record_search(decision, evaluation, Filtered.of(None, first), None)
+            return True
+        if self.explains:
+            counts = counts_of(first)
+            decision.feasible = counts[PASSES]
+            decision.tally = Tally(self.verdicts, counts)
+        self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
+        return True
 
     def direct_choice(self) -> DirectChoice | None:
         """Return a quicker way to choose nodes for the present cache, if the profile searches all nodes."""
-        return DirectChoice(self, self._cache, self._check) if self._cache is not None and self._searches_all else None
-
-    def _conclude(self, decision: Decision, evaluation: Evaluation, found: Found, top: int) -> Decision:
-        """Complete a decision after one search of all nodes."""
-        first, scored, tied = found
-        decision.evaluated = decision.nodes
-        if scored is None:
-            filtered = Filtered.of(None, first)
-            decision.tally = Tally(self.verdicts, filtered.nodes_by_verdict)
-            evaluation.cycle.failure = Failure(evaluation, filtered, None)
-        elif self.explains:
-            counts = counts_of(first)
-            decision.feasible, decision.tally = counts[PASSES], Tally(self.verdicts, counts)
-            self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
-        else:
-            self._choose(decision, scored, evaluation.cycle, 0, tied)
-        return decision
+        if self._cache is None or not self.searches_all:
+            return None
+        return DirectChoice(self, self._cache, self._check)
 
     def rejection(self, pod: PodView, cycle: Cycle, *, without: frozenset[str] = frozenset()) -> Decision | None:
         """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored.
@@ -268,8 +267,7 @@ class Framework(BindingCycle):
         filtered = self._filter(evaluation, None)
         if filtered.count or outcome.node_names is not None or self.verdicts.error(filtered.nodes_by_verdict):
             return None
-        decision.evaluated, decision.tally = self.table.n, Tally(self.verdicts, filtered.nodes_by_verdict)
-        cycle.failure = Failure(evaluation, filtered, None)
+        self._record_search(decision, evaluation, filtered, None)
         return decision
 
     def _without_nodes(self, decision: Decision, cycle: Cycle) -> Decision:
@@ -417,10 +415,12 @@ class Framework(BindingCycle):
         status indicates a failure.
         """
         plugins = self.at["postFilter"]
+        if not (plugins and self.table.n):
+            return self._record_post_filter(decision, PostFilterResult(Status.unschedulable()))
         nominated: str | None = None
         reasons: list[str] = []
-        helper = self.preemption_helper(cycle, pod) if plugins and self.table.n else None
-        for plugin in plugins if helper is not None else ():
+        helper = self.preemption_helper(cycle, pod)
+        for plugin in plugins:
             cycle.plugin = plugin.name
             returned = plugin.call("post_filter", cycle, pod, helper)
             result = returned if isinstance(returned, PostFilterResult) else PostFilterResult(returned)
@@ -455,6 +455,27 @@ class Framework(BindingCycle):
         )
 
     # -- records --------------------------------------------------------------------------------------------
+
+    def _record_search(
+        self, decision: Decision, evaluation: Evaluation, filtered: Filtered, nominated: Filtered | None
+    ) -> None:
+        """Count the nodes by verdict. If none is feasible, keep the verdicts for PostFilter (upstream: Diagnosis)."""
+        counts = filtered.nodes_by_verdict
+        if nominated is not None and nominated.rows is not None and filtered.rows is not None:
+            is_excluded = nominated.rows[0] not in filtered.rows
+            if is_excluded:  # by PreFilter, but it was evaluated
+                counts = Counter(counts) + Counter(nominated.nodes_by_verdict)
+        decision.evaluated = sum(counts.values())
+        decision.feasible = filtered.count
+        decision.tally = Tally(self.verdicts, counts)
+        if filtered.count:
+            return
+        evaluation.cycle.failure = Failure(evaluation, filtered, nominated)
+        on_nominated = () if nominated is None else (self.verdicts[int(nominated.first[0])].plugin,)
+        if evaluation.outcome.narrowing:
+            self._count_excluded(decision, (*evaluation.outcome.narrowing, *on_nominated))
+        if on_nominated:
+            decision.plugins |= {*on_nominated}
 
     def _count_excluded(self, decision: Decision, narrowing: tuple[str, ...]) -> None:
         """Count the nodes that the PreFilter plugins ``narrowing`` left out, where kube-scheduler does."""

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from ksched.cluster.scheduler.attempt import Considered
-from ksched.cluster.scheduler.dispatch import Stepper
+from ksched.cluster.scheduler.stepper import Stepper
 from ksched.errors import InputError
 from ksched.framework import Cycle, Outcome, Status
 from ksched.framework.decisions import Ranking

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ksched.cluster.scheduler.dispatch import Stepper
+from ksched.cluster.scheduler.stepper import Stepper
 from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
@@ -336,7 +336,7 @@ class RunSession:
 
     def _explained(self, profile: Profile | None, fit_on: Iterable[str]) -> Explanation:
         held = self._held()
-        framework, moment = self._scheduler.cycle_of(held)
+        framework, moment = self._scheduler.state.cycle_of(held)
 
         def new_query() -> tuple[Framework, PodView, Cycle]:
             other = twin(framework, profile)

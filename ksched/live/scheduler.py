@@ -20,7 +20,8 @@ from ksched._compat import renamed_argument
 from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.clock import Clock
 from ksched.cluster.missing_input import warning_after_decisions
-from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.cluster.scheduler.scheduler_model import SchedulerModel
 from ksched.common.randomness import text_key
 from ksched.common.times import format_timestamp
 from ksched.errors import KschedError

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, Field, SerializerFunctionWrapHandler, create_model, model_serializer, model_validator
 
 from ksched.cluster.cluster import ClusterConfig
-from ksched.cluster.scheduler.scheduler import SchedulerModel
+from ksched.cluster.scheduler.scheduler_model import SchedulerModel
 from ksched.runs.feature import feature_classes
 from ksched.sim.delays import Constant, Exponential, LogNormal, Uniform
 

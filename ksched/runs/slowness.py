@@ -19,7 +19,7 @@ _DECLARE = "`ksched plugins check` says what to declare"
 
 def slowness_warnings(cluster: AssembledCluster, pods: int, observer: str | None) -> tuple[str, ...]:
     """Return at most one warning for a finished run. ``observer`` is why messages were refreshed, if they were."""
-    retries = sum(scheduler.progress.single_retries for scheduler in cluster.schedulers)
+    retries = sum(scheduler.state.progress.single_retries for scheduler in cluster.schedulers)
     if retries < max(MANY_RETRIES, _RETRIES_PER_POD * pods) or not is_cached(cluster.scheduler.config.algorithm):
         return ()
     cause = next(_causes(list(cluster.scheduler.frameworks.values()), observer), None)

@@ -61,9 +61,9 @@ def omitting_refreshes(cluster: AssembledCluster) -> Iterator[None]:
     port = scheduler.cluster
     assert isinstance(port, ApiServerPort)
     port.not_scheduled = guarded(port.not_scheduled)
-    scheduler.messages.are_refreshed = False
+    scheduler.state.messages.are_refreshed = False
     if cluster.api.load is not None:
-        scheduler.messages.on_omitted = cluster.api.count_scheduler_writes
+        scheduler.state.messages.on_omitted = cluster.api.count_scheduler_writes
     with _watching_fields():
         yield
 

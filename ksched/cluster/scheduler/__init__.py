@@ -1,5 +1,6 @@
 """kube-scheduler as a component of the modelled cluster."""
 
-from ksched.cluster.scheduler.scheduler import Scheduler, SchedulerModel
+from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.cluster.scheduler.scheduler_model import SchedulerModel
 
 __all__ = ["Scheduler", "SchedulerModel"]

@@ -2,33 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
+from ksched.cluster.scheduler.failures import FailureHandler
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Code, Status
-from ksched.framework.kubernetes.version import Features
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
-from ksched.sim.kernel import SECOND, Kernel
+from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 class BindingCycles:
     """The binding cycles of one scheduler (upstream: bindingCycle in schedule_one.go)."""
 
-    def __init__(self, scheduler: Scheduler, kernel: Kernel, features: Features) -> None:
-        self._scheduler = scheduler
-        self._kernel = kernel
-        self._features = features
-        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.records.values()]
-        self._sees_deleted_pods = any(
-            not plugin.is_shipped and ("pod_gone" in plugin.hooks or "pod_ended" in plugin.hooks) for plugin in plugins
-        )
+    def __init__(self, state: SchedulerState, failures: FailureHandler, wake: Callable[[], None]) -> None:
+        self._state = state
+        self._failures = failures
+        self._wake = wake
+        self._kernel = state.kernel
+        self._features = state.features
+        own_plugins = [plugin for plugin in state.plugins() if not plugin.is_shipped]
+        self._sees_deleted_pods = any(plugin.hooks & {"pod_gone", "pod_ended"} for plugin in own_plugins)
         """Whether a user's plugin may read the status of a pod that is deleted before its binding."""
         self._due: list[Attempt] = []
         self._decided: list[tuple[PodView, str, Mapping[str, str]]] = []
@@ -39,7 +36,7 @@ class BindingCycles:
         Upstream runs both concurrently. Batching each kind of work uses the CPU caches better than alternating.
         """
         if self._features.binding_failures_back_off:
-            self._scheduler.queue.binding(attempt.pod.uid)
+            self._state.queue.binding(attempt.pod.uid)
         if not (self._due or self._decided):
             self._kernel.call_at(self._kernel.now, self.begin, priority=BIND)
         self._due.append(attempt)
@@ -61,15 +58,15 @@ class BindingCycles:
         self._decided = []
         self._due = []
         for pod, node, added in decided:
-            self._scheduler.cluster.bind(pod, node, added, lambda result, error: None)
+            self._state.cluster.bind(pod, node, added, lambda result, error: None)
         for attempt in attempts:
             self._run(attempt)
-        self._scheduler.wake()  # for pods that failed immediately and were requeued
+        self._wake()  # for pods that failed immediately and were requeued
 
     def _run(self, attempt: Attempt) -> None:
         framework, cycle, pod, node = attempt.framework, attempt.cycle, attempt.queued.pod, attempt.node
         if cycle.api is None:
-            cycle.api = self._scheduler.cluster.plugin_api(partial(self._answered, attempt))
+            cycle.api = self._state.cluster.plugin_api(partial(self._answered, attempt))
         status = framework.pre_bind(cycle, pod, node)
         if status is None:
             status = framework.bind(cycle, pod, node, attempt)
@@ -77,7 +74,7 @@ class BindingCycles:
             return
         if status.code is not Code.WAIT:
             failed = Status.error(*status.reasons) if self._features.binding_failures_back_off else status
-            self._scheduler.unreserve(attempt, failed)
+            self._failures.binding_failed(attempt, failed)
             return
         self.announce(attempt)
         if status.timeout_s:
@@ -88,7 +85,7 @@ class BindingCycles:
 
     def announce(self, attempt: Attempt) -> None:
         """Publish the reserved node as the pod's nominated node while binding is pending, if anything can read it."""
-        cluster = self._scheduler.cluster
+        cluster = self._state.cluster
         is_readable = cluster.stores_conditions or self._sees_deleted_pods
         if is_readable and self._features.nominated_node_name_for_expectation and not attempt.announced:
             attempt.announced = True
@@ -102,34 +99,34 @@ class BindingCycles:
 
     def _continue(self, attempt: Attempt) -> None:
         """Resume after PreBind's delay, unless the pod has been deleted."""
-        if self._scheduler.still_wanted(attempt.pod):
+        if self._state.still_wanted(attempt.pod):
             self._run(attempt)
         else:
-            self._scheduler.unreserve(attempt, Status.error("pod does not exist any more"))
-        self._scheduler.wake()
+            self._failures.binding_failed(attempt, Status.error("pod does not exist any more"))
+        self._wake()
 
     def post(self, attempt: Attempt) -> None:
         """Send the Binding to the cluster."""
         pod, devices = attempt.queued.pod, attempt.cycle.devices
         annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else {}
         attempt.posted = True
-        self._scheduler.cluster.bind(pod, attempt.node, annotations, partial(self._posted, attempt))
+        self._state.cluster.bind(pod, attempt.node, annotations, partial(self._posted, attempt))
 
     def _posted(self, attempt: Attempt, result: object, error: Exception | None) -> None:
         """Finish the binding cycle when the Binding is accepted or rejected."""
-        scheduler = self._scheduler
+        state = self._state
         if error is not None:
-            scheduler.unreserve(attempt, Status.error(f"binding failed: {error}"))
-            scheduler.wake()
+            self._failures.binding_failed(attempt, Status.error(f"binding failed: {error}"))
+            self._wake()
             return
         attempt.cycle.api = None  # it refers back to the attempt: each pod would wait for the garbage collector
         framework, pod = attempt.framework, attempt.queued.pod
-        scheduler.queue.done(pod.uid)
-        scheduler.stalls.record_binding(pod)
-        if scheduler.cache.is_assumed(pod.uid) and scheduler.known(pod) is None:
+        state.queue.done(pod.uid)
+        state.stalls.record_binding(pod)
+        if state.cache.is_assumed(pod.uid) and state.known(pod) is None:
             # Bound and deleted while the watch was interrupted: nothing confirms it.
-            scheduler.cache.remove_pod(pod.uid)
-        for recorder in scheduler.recorders:
+            state.cache.remove_pod(pod.uid)
+        for recorder in state.recorders:
             recorder.scheduled(attempt.decision)
         if framework.post_binds:
             framework.post_bind(attempt.cycle, pod, attempt.node)

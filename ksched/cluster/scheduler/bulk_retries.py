@@ -8,24 +8,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Sequence
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 import numpy as np
 
+from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
+from ksched.cluster.scheduler.dispatch import RepeatedFailure, Retries
 from ksched.cluster.scheduler.shortages import Shortages
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.common.row_store import RowStore
 from ksched.framework import Cycle, Decision, Outcome, PostFilterResult, QueuedPod
 from ksched.framework.queue.entries import NO_SLOT, Cohort
 from ksched.framework.signing import RetrySigner
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
-from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 MIN_BACKLOG = 4
 """Waiting pods from which array operations cost less than single attempts."""
@@ -99,29 +98,29 @@ class _KnownFailures(RowStore):
             self.by_signature.clear()
 
 
-class BulkRetries:
+class BulkRetries(Retries):
     """The retries of one scheduler. If its decisions take time, each is an event, and only :meth:`repeat` helps."""
 
-    def __init__(self, scheduler: Scheduler, kernel: Kernel, sink: FailureSink) -> None:
+    def __init__(self, state: SchedulerState, sink: FailureSink) -> None:
         self.until: float = math.inf
         """The number of the first attempt that must be made individually, for a session that stops there."""
         self.exempt = ""
         """The key of a pod whose attempts are all made individually."""
-        self._scheduler = scheduler
-        self._kernel = kernel
+        self._state = state
+        self._kernel = state.kernel
         self._sink = sink
-        self._queue = scheduler.queue
-        self._members = scheduler.queue.members
-        self._signers = {name: RetrySigner(framework) for name, framework in scheduler.frameworks.items()}
+        self._queue = state.queue
+        self._members = state.queue.members
+        self._signers = {name: RetrySigner(framework) for name, framework in state.frameworks.items()}
         self._known = _KnownFailures()
         self._hopeless: Memo[Hashable, _Failure] = Memo()
         """Failures of pods that have nothing to preempt, by signature and rejections. These outlast a cluster state."""
         self._gangs: dict[Hashable, list[str]] = {}
         """The uids of signed pods by gang."""
-        self._messages = scheduler.messages
-        self._needs_counts = sink.needs_rejections or self._messages.are_needed or not scheduler.decides_at_once
+        self._messages = state.messages
+        self._needs_counts = sink.needs_rejections or self._messages.are_needed or not state.decides_at_once
         """Whether anything reads how many nodes an attempt rejected."""
-        framework = next(iter(scheduler.frameworks.values()))
+        framework = next(iter(state.frameworks.values()))
         self._shortages = Shortages(framework, self._queue.has_pods, has_fingerprints=self._needs_counts)
         self._by_fingerprint: Memo[int, _Failure] = Memo()
 
@@ -137,11 +136,11 @@ class BulkRetries:
             kind = self._members.kinds.number(signature, attempt.decision.plugins)
             self._shortages.note(kind, attempt.framework, attempt.cycle, attempt.decision)
             attempt.queued.signed = kind, pod
-        return signature if self._scheduler.decides_at_once else None
+        return signature if self._state.decides_at_once else None
 
-    def repeat(self, queued: QueuedPod) -> tuple[Decision, PostFilterResult, Hashable | None] | None:
-        """Return the decision, PostFilter result and signature of a popped pod if its shortage persists."""
-        if queued.signed is None or (self._scheduler.decides_at_once and not self._messages.are_refreshed):
+    def repeat(self, queued: QueuedPod) -> RepeatedFailure | None:
+        """Return the failure of a popped pod if its shortage persists."""
+        if queued.signed is None or (self._state.decides_at_once and not self._messages.are_refreshed):
             return None  # such a pod would have failed in bulk
         kind, earlier = queued.signed
         pod = queued.pod
@@ -155,8 +154,8 @@ class BulkRetries:
         assert failure.decision is not None and failure.post_filter is not None
         decision = failure.decision.of(pod, queued.attempts)
         decision.time_ns = self._kernel.now
-        signature = self._members.kinds.signatures[kind] if self._scheduler.decides_at_once else None
-        return decision, failure.post_filter, signature
+        signature = self._members.kinds.signatures[kind] if self._state.decides_at_once else None
+        return RepeatedFailure(decision, failure.post_filter.nominated_node, signature)
 
     def sign_group(self, cycle: Cycle, group: Sequence[QueuedPod], decision: Decision) -> list[Hashable | None]:
         """Return the retry signatures of a group that was rejected before any of its pods was tried.
@@ -172,7 +171,7 @@ class BulkRetries:
             for queued in group
         )
         signature = None
-        may_join = self._scheduler.decides_at_once and not self._messages.are_needed
+        may_join = self._state.decides_at_once and not self._messages.are_needed
         if may_join and is_uniform and decision.outcome is Outcome.UNSCHEDULABLE:
             signature = self._signers[first.pod.scheduler_name].sign(cycle, first.pod, as_group=True)
         if signature is None:
@@ -185,7 +184,7 @@ class BulkRetries:
         return [of_first if queued is first else of_others for queued in group]
 
     def _sign(self, cycle: Cycle, decision: Decision) -> Hashable | None:
-        pod, nominator = decision.pod, self._scheduler.nominator
+        pod, nominator = decision.pod, self._state.nominator
         is_repeatable = (
             decision.outcome is Outcome.UNSCHEDULABLE
             and decision.plugins
@@ -200,8 +199,10 @@ class BulkRetries:
         )
         return self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
 
-    def joined(self, queued: QueuedPod) -> None:
+    def requeued(self, queued: QueuedPod) -> None:
         """Complete the columns of a pod that has joined a cohort."""
+        if queued.slot == NO_SLOT:
+            return
         pod = queued.pod
         self._members.record[queued.slot] = self._sink.pod_number(pod)
         if not pod.is_current:
@@ -223,7 +224,9 @@ class BulkRetries:
 
     def gang_changed(self, member: PodView) -> None:
         """Discard the signatures of a gang's pods: they describe the gang as it was."""
-        for uid in self._gangs.pop(member.start_unit, ()) if self._gangs else ():
+        if not self._gangs:
+            return
+        for uid in self._gangs.pop(member.start_unit, ()):
             if (slot := self._queue.slot_of(uid)) != NO_SLOT:
                 self._members.unsign(slot)
 
@@ -231,6 +234,8 @@ class BulkRetries:
 
     def run(self) -> None:
         """Fail the pods at the head of the queue, up to the first that needs an individual attempt."""
+        if not (self._members.pods and self._kernel.comes_next(SCHEDULE)):  # another event would come between two pods
+            return
         while cohorts := self._queue.next_cohorts(self._kernel.now, _BATCH):
             if self._sink.attempts + sum([cohort.size for cohort in cohorts]) > self.until:
                 del cohorts[1:]
@@ -275,8 +280,8 @@ class BulkRetries:
             if plugins:
                 plugins = known.plugins if len(rows) == count else known.plugins | plugins
         self._queue.fail_next(cohorts, failed, self._kernel.now, plugins)
-        contended = self._scheduler.is_contended(members.pods[slots.item(0)].pod)
-        self._scheduler.progress.record_failures(members, failed, contended=contended)
+        contended = self._state.is_contended(members.pods[slots.item(0)].pod)
+        self._state.progress.record_failures(members, failed, contended=contended)
         if records is not None:
             self._record(failed, records[:count], of_groups=not plugins)
             return count
@@ -331,10 +336,10 @@ class BulkRetries:
     # -- probes: evaluations without side effects -----------------------------------------------------------
 
     def _expire(self) -> None:
-        scheduler = self._scheduler
-        table = scheduler.cache.table
-        logs = (*table.logs.values(), table.renewed, scheduler.nominator.log)
-        self._known.expire((scheduler.progress.version, table.namespaces.version, *[log.position for log in logs]))
+        state = self._state
+        table = state.cache.table
+        logs = (*table.logs.values(), table.renewed, state.nominator.log)
+        self._known.expire((state.progress.version, table.namespaces.version, *[log.position for log in logs]))
 
     def _leading_failures(self, slots: Int64Array, kinds: Int64Array, among: Int64Array, *, probes: bool) -> Int64Array:
         """Return the rows in ``_known`` of the pods at some positions, up to the first that is not known to fail."""
@@ -357,7 +362,7 @@ class BulkRetries:
                 break
             signature = members.kinds.signatures[kind]
             if signature is not None and probes and signature not in known.by_signature:
-                with self._scheduler.objects.plugin_values.paused():
+                with self._state.objects.plugin_values.paused():
                     self._probe(members.pods[slots.item(among.item(end))].pod, signature)
             number = known.by_signature.get(signature)
             if number is None:
@@ -367,7 +372,7 @@ class BulkRetries:
 
     def _probe(self, pod: PodView, signature: Hashable) -> None:
         """Evaluate a pod, and remember the result if it can neither be placed nor preempt."""
-        framework = self._scheduler.frameworks[pod.scheduler_name]
+        framework = self._state.frameworks[pod.scheduler_name]
         signer = self._signers[pod.scheduler_name]
         is_hopeless = not (framework.may_preempt(pod) or framework.nominator.concerns(pod))
         if signer.undeclared and not is_hopeless:  # dry runs would call them
@@ -398,9 +403,9 @@ class BulkRetries:
         """Return the failure of a pod whose shortage persists. Only a new fingerprint needs the plugins."""
         failure = self._by_fingerprint.get(fingerprint)
         if failure is None:
-            framework = self._scheduler.frameworks[pod.scheduler_name]
+            framework = self._state.frameworks[pod.scheduler_name]
             cycle = framework.new_cycle(pod, now=self._kernel.now)
-            with self._scheduler.objects.plugin_values.paused():
+            with self._state.objects.plugin_values.paused():
                 decision = framework.rejection(pod, cycle, without=self._signers[pod.scheduler_name].undeclared)
                 assert decision is not None
                 result = framework.post_filter(cycle, pod, decision)

@@ -1,16 +1,17 @@
-"""How pending pods reach their scheduling cycles. A scheduler has one dispatcher at a time."""
+"""How new and waiting pods reach their scheduling cycles.
+
+``Dispatcher`` and ``Retries`` do nothing, which gives kube-scheduler's algorithm. Shortcuts subclass them.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Hashable, Sequence
+from typing import NamedTuple
 
-from ksched.cluster.scheduler.attempt import Considered
-from ksched.framework import Outcome, QueuedPod, Status
+from ksched.cluster.scheduler.attempt import Attempt
+from ksched.framework import Cycle, Decision, QueuedPod
+from ksched.objects import Pod
 from ksched.tables import PodView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 class Dispatcher:
@@ -38,32 +39,37 @@ class Passive(Dispatcher):
     takes_pods = False
 
 
-class Stepper(Dispatcher):
-    """Pauses a scheduler before every decision. Time must not advance while a pod is ``held``.
+class RepeatedFailure(NamedTuple):
+    """The result of an attempt that is known without a call of the plugins."""
 
-    Results are unchanged, because a decision is the last action of its event.
-    """
+    decision: Decision
+    nominated_node: str | None
+    signature: Hashable | None
 
-    def __init__(self, scheduler: Scheduler) -> None:
-        self.held: QueuedPod | None = None
-        self._scheduler, scheduler.dispatcher = scheduler, self
 
-    def hold(self, queued: QueuedPod) -> bool:
-        self.held = queued
-        return True
+class Retries:
+    """Gives every retry a scheduling cycle of its own. :mod:`.bulk_retries` has the shortcut."""
 
-    def consider(self, top: int) -> Considered | None:
-        """Evaluate the held pod without applying the decision; None if it is scheduled with its group."""
-        assert self.held is not None
-        return self._scheduler.consider(self.held, top)
+    def run(self) -> None:
+        """Fail the pods at the head of the queue that need no cycle."""
 
-    def decide(self, considered: Considered | None = None, rejection: Status | None = None) -> None:
-        """Schedule the held pod, apply the ``considered`` decision, or requeue the pod after a ``rejection`` of it."""
-        queued, self.held = self.held, None
-        if queued is None:
-            raise RuntimeError("no pod is held")
-        if considered is not None and rejection is not None:
-            decision = considered.decision
-            decision.outcome, decision.node, decision.score = Outcome.UNSCHEDULABLE, None, None
-        self._scheduler.conclude(queued, considered, rejection)
-        self._scheduler.run_due_cycles()
+    def repeat(self, queued: QueuedPod) -> RepeatedFailure | None:
+        """Return the failure of a popped pod, if it is known."""
+        return None
+
+    def sign(self, attempt: Attempt) -> Hashable | None:
+        """Return the retry signature of a pod that found no node, if its next attempts may be made in bulk."""
+        return None
+
+    def sign_group(self, cycle: Cycle, group: Sequence[QueuedPod], decision: Decision) -> list[Hashable | None]:
+        """Return the retry signatures of a group that was rejected before any of its pods was tried."""
+        return [None] * len(group)
+
+    def requeued(self, queued: QueuedPod) -> None:
+        """Note that a pod is back in the queue."""
+
+    def pod_updated(self, pod: Pod) -> None:
+        """Note an update of a pending pod."""
+
+    def gang_changed(self, member: PodView) -> None:
+        """Note that the gang of a pod, if it has one, may fail differently from now on."""

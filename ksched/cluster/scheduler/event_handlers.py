@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from zlib import crc32
 
+from ksched.cluster.scheduler.job_events import JobEvents
 from ksched.cluster.scheduler.port import ClusterPort, Handlers, Subscription
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.events import (
     ASSIGNED_POD_ADD,
@@ -20,18 +22,14 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_ADD,
     UNSCHEDULED_POD_DELETE,
 )
-from ksched.framework.framework import Framework
 from ksched.framework.gangs import tracked_gang
+from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
-from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
 from ksched.tables.affinity_terms import terms_of
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 def changed(old: Pod, new: Pod) -> bool:
@@ -97,67 +95,65 @@ class GangMembers:
     The scheduler's own watch does not show how a pod ended, so the first gang starts a watch of succeeded pods.
     """
 
-    def __init__(self, scheduler: Scheduler) -> None:
-        self._scheduler = scheduler
-        self._gangs = scheduler.objects.gangs
+    def __init__(self, state: SchedulerState, wake: Callable[[], None], jobs: JobEvents | None) -> None:
+        self._wake = wake
+        self._jobs = jobs
+        self._state = state
+        self._gangs = state.objects.gangs
         self._successes: Subscription | None = None
 
     def put(self, pod: PodView, *others: PodView) -> None:
         """Record members of one gang that were added or updated."""
-        self._changed(pod)
+        self._state.retries.gang_changed(pod)
         self._gangs.put(pod, *others)
         if self._successes is None and GANG in pod.plain_annotations:
             handlers = Handlers(lambda succeeded: self.succeeded(PodView(succeeded)))
-            self._successes = self._scheduler.cluster.watch_succeeded_pods(handlers)
+            self._successes = self._state.cluster.watch_succeeded_pods(handlers)
 
     def remove(self, pod: PodView, *others: PodView) -> None:
         """Record members of one gang that have ended or were deleted."""
-        self._changed(pod)
+        self._state.retries.gang_changed(pod)
         self._gangs.remove(pod, *others)
         interrupted = self._successes is not None and self._successes.is_lost
-        if (interrupted or self._scheduler.pods.is_lost) and pod.node_name and not pod.is_leaving:
+        if (interrupted or self._state.pods.is_lost) and pod.node_name and not pod.is_leaving:
             # The pod may be deleted before the watch resumes. If it did fail, its replacement corrects this.
             self.succeeded(pod, *others)
-
-    def _changed(self, pod: PodView) -> None:
-        scheduler = self._scheduler
-        if scheduler.retries is not None and scheduler.queue.members.pods:
-            scheduler.retries.gang_changed(pod)
 
     def succeeded(self, pod: PodView, *others: PodView) -> None:
         """Count members of one gang that have succeeded."""
         if GANG not in pod.plain_annotations:
             return
-        self._changed(pod)
+        self._state.retries.gang_changed(pod)
         self._gangs.record_success(pod, *others)
-        if (jobs := self._scheduler.jobs) is not None:
-            jobs.events.quorum_changed(pod)
+        if self._jobs is not None:
+            self._jobs.quorum_changed(pod)
         if pending := self._gangs.pending(pod):
-            self._scheduler.progress.version += 1
-            self._scheduler.queue.activate(pending)
-            self._scheduler.wake()
+            self._state.progress.version += 1
+            self._state.queue.activate(pending)
+            self._wake()
 
 
 class EventHandlers:
-    """The handlers of one scheduler, the ``instance``-th of those that share the cluster's pods.
+    """The handlers of one scheduler, the ``instance``-th of the ``instances`` that share the cluster's pods."""
 
-    ``has_hints``: queueing hints are enabled.
-    """
-
-    def __init__(self, scheduler: Scheduler, kernel: Kernel, *, instance: int, has_hints: bool) -> None:
-        self._scheduler = scheduler
-        self._kernel = kernel
-        self._cache, self._queue, self._nominator = scheduler.cache, scheduler.queue, scheduler.nominator
-        plugins = [plugin for framework in scheduler.frameworks.values() for plugin in framework.records.values()]
-        self._accounting = [plugin for plugin in plugins if "pod_gone" in plugin.hooks]
-        self._accounting_alone = [plugin for plugin in self._accounting if not plugin.only_gangs]
-        self._has_user_plugins = not all(plugin.is_shipped for plugin in plugins)
-        self._instances = scheduler.config.instances
+    def __init__(
+        self, state: SchedulerState, wake: Callable[[], None], jobs: JobEvents | None, *, instance: int, instances: int
+    ) -> None:
+        self._state = state
+        self._wake = wake
+        self._jobs = jobs
         self._instance = instance
-        self._gangs = GangMembers(scheduler)
-        self._progress = scheduler.progress
-        self._has_hints = has_hints
-        self._jobs = None if scheduler.jobs is None else scheduler.jobs.events
+        self._instances = instances
+        self._kernel = state.kernel
+        self._cache = state.cache
+        self._queue = state.queue
+        self._nominator = state.nominator
+        self._progress = state.progress
+        self._has_hints = state.has_hints
+        self._gangs = GangMembers(state, wake, jobs)
+        self._accounting = [plugin for plugin in state.plugins() if "pod_gone" in plugin.hooks]
+        self._accounting_alone = [plugin for plugin in self._accounting if not plugin.only_gangs]
+        self._has_user_plugins = not all(plugin.is_shipped for plugin in state.plugins())
 
     def _capacity_changed(self) -> None:
         if self._jobs is not None:
@@ -199,7 +195,7 @@ class EventHandlers:
             self._progress.version += 1
             self._queue.add(pending, self._kernel.now)
             self._nominator.add(pending)
-            self._scheduler.wake()
+            self._wake()
 
     def pod_updated(self, old: Pod, new: Pod) -> None:
         gang = tracked_gang(new)
@@ -210,8 +206,7 @@ class EventHandlers:
         if self._jobs is not None and self._jobs.update(old, new):
             return
         if not new.spec.node_name:
-            if self._scheduler.retries is not None:
-                self._scheduler.retries.pod_updated(new)
+            self._state.retries.pod_updated(new)
             uid = new.metadata.uid or ""
             if self._cache.is_assumed(uid):
                 return
@@ -246,7 +241,7 @@ class EventHandlers:
         change = (event, old, new) if event is not None else None
         self._queue.update(pending, self._kernel.now, may_help=changed(old, new), change=change)
         self._nominator.update(PodView(old), pending)
-        self._scheduler.wake()
+        self._wake()
 
     def _assigned(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
@@ -259,7 +254,7 @@ class EventHandlers:
     def pod_gone(self, pod: Pod) -> None:
         """Release the resources of a finished or deleted pod."""
         uid = pod.metadata.uid or ""
-        self._scheduler.reject_waiting(uid, "removed")
+        self._state.held.reject(uid, "removed")
         self._progress.version += 1
         if tracked_gang(pod):
             self._gangs.remove(PodView(pod))
@@ -286,14 +281,14 @@ class EventHandlers:
         """Do :meth:`pod_added` for pending pods."""
         if pods[0].gang is not None:
             self._gangs.put(*pods)
-        if pods[0].info.scheduler_name not in self._scheduler.frameworks:
+        if pods[0].info.scheduler_name not in self._state.frameworks:
             return
         if self._jobs is None or not self._jobs.add(*pods):
             self._progress.version += 1
-            if not self._scheduler.dispatcher.bypass(pods):
+            if not self._state.dispatcher.bypass(pods):
                 for pod in pods:
                     self._queue.add(pod, self._kernel.now)
-                self._scheduler.wake()
+                self._wake()
 
     def rows_bound(self, pods: Sequence[PodView]) -> None:
         """Do :meth:`pod_updated` for pods that have been bound to the nodes on which they are assumed."""
@@ -350,12 +345,12 @@ class EventHandlers:
         """
         self._progress.version += 1
         if self._queue.move(event, self._kernel.now, old=old, new=new, check=None if self._has_hints else check):
-            self._scheduler.wake()
+            self._wake()
 
     def _responsible(self, pod: Pod) -> bool:
-        if pod.spec.scheduler_name not in self._scheduler.frameworks or pod.metadata.deletion_timestamp is not None:
+        if pod.spec.scheduler_name not in self._state.frameworks or pod.metadata.deletion_timestamp is not None:
             return False
-        return self._scheduler.dispatcher.takes_pods and (self._instances == 1 or self._is_of_this_instance(pod))
+        return self._state.dispatcher.takes_pods and (self._instances == 1 or self._is_of_this_instance(pod))
 
     def _is_of_this_instance(self, pod: Pod) -> bool:
         """Shard the pods so that those which start together have the same scheduler."""
@@ -363,12 +358,11 @@ class EventHandlers:
         return crc32(unit.encode()) % self._instances == self._instance
 
 
-def watch_ended_pods(cluster: ClusterPort, frameworks: Iterable[Framework]) -> None:
+def watch_ended_pods(cluster: ClusterPort, plugins: Iterable[PluginRecord]) -> None:
     """Subscribe the plugins' ``pod_ended`` hooks, if there are any.
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
     """
-    plugins = [plugin for framework in frameworks for plugin in framework.records.values()]
     asking = [plugin for plugin in plugins if "pod_ended" in plugin.hooks]
 
     def notify(pod: Pod) -> None:

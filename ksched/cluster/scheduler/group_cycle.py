@@ -6,16 +6,18 @@ node are bound; otherwise nothing stays reserved. Upstream: pkg/scheduler/schedu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
 
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
-from ksched.cluster.scheduler.held_pods import DeferredActivations, OtherPods
+from ksched.cluster.scheduler.failures import FailureHandler
+from ksched.cluster.scheduler.held_pods import DeferredActivations
+from ksched.cluster.scheduler.loop import SchedulingLoop
+from ksched.cluster.scheduler.schedule_one import SchedulingCycles
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
-from ksched.framework.kubernetes.version import Features
 from ksched.framework.placements import Placements
 from ksched.framework.pod_groups import (
     PLACEMENT,
@@ -29,12 +31,7 @@ from ksched.framework.signing import sign_pod
 from ksched.framework.status import Code
 from ksched.objects import Condition, PodGroup
 from ksched.objects.machinery.meta import condition_of
-from ksched.sim.delays import Sampler
-from ksched.sim.kernel import Kernel
 from ksched.tables import NodeView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 _PREEMPTING = "pod group is waiting for preemption to complete"
 
@@ -62,55 +59,42 @@ class _Trial:
         return {attempt.pod.uid: attempt.node for attempt in self.attempts if attempt.node}
 
 
-@dataclass(frozen=True, slots=True)
-class Steps:
-    """The scheduler operations that group cycles share with single-pod cycles."""
-
-    place: Callable[[Attempt], None]
-    post_filter: Callable[[Attempt], PostFilterResult]
-    preempt: Callable[[Attempt, PostFilterResult], bool]
-    failed: Callable[[Attempt, str, frozenset[str], str | None], None]
-    over: Callable[[], None]
-    others: OtherPods
-    """Access to held pods, withheld from plugins during simulation."""
-
-
 class GroupCycles:
     """The pod groups of one scheduler whose profiles have a PlacementFeasible plugin."""
 
     def __init__(
         self,
-        scheduler: Scheduler,
-        kernel: Kernel,
-        features: Features,
+        state: SchedulerState,
+        loop: SchedulingLoop,
+        cycles: SchedulingCycles,
+        failures: FailureHandler,
         groups: PodGroups,
-        decision_time: Sampler,
-        steps: Steps,
     ) -> None:
-        self._scheduler = scheduler
-        self._kernel = kernel
+        self._state = state
+        self._kernel = state.kernel
+        self._loop = loop
+        self._cycles = cycles
+        self._failures = failures
         self._groups = groups
-        self._decision_time = decision_time
-        self._steps = steps
-        self._condition = features.texts.pod_group_scheduled
-        self._placements = {name: Placements(f.profile, f.records) for name, f in scheduler.frameworks.items()}
+        self._condition = state.features.texts.pod_group_scheduled
+        self._placements = {name: Placements(f.profile, f.records) for name, f in state.frameworks.items()}
         self._feasibility_plugins = {
-            name: feasibility_plugins(framework) for name, framework in scheduler.frameworks.items()
+            name: framework.with_hook("placement_feasible") for name, framework in state.frameworks.items()
         }
         self._activations = DeferredActivations()
 
-    def try_schedule(self, queued: QueuedPod) -> bool:
-        """Start a group cycle if the pod :meth:`belongs` to a group, and return whether it does."""
+    def run(self, queued: QueuedPod) -> None:
+        """Run the cycle of the group to which a popped pod :meth:`belongs`."""
         name = GroupName.of(queued.pod)
-        if name is None or not self.belongs(queued):
-            return False
+        assert name is not None
         members = self._members(name, queued)
-        delay = 0 if self._decision_time.is_zero else sum(self._decision_time() for _ in members[1:])
+        delay = 0
+        if not self._state.decides_at_once:  # the time for the first pod has passed already
+            delay = sum(self._loop.decision_time() for _ in members[1:])
         if delay:
             self._kernel.call_at(self._kernel.now + delay, self._decide_late, name, members, priority=SCHEDULE)
         else:
             self._decide(name, members)
-        return True
 
     def belongs(self, queued: QueuedPod) -> bool:
         """Return whether the pod is scheduled together with its group."""
@@ -118,7 +102,7 @@ class GroupCycles:
 
     def _members(self, name: GroupName, first: QueuedPod) -> list[QueuedPod]:
         """Pop the group's pods from the queue, ordered by priority and then by age."""
-        queue = self._scheduler.queue
+        queue = self._state.queue
         # Ties keep one order: if the pods took turns at being rejected, each turn would reset their back-off.
         uids = dict.fromkeys([*self._groups.pods_of(name).without_node(), first.pod.uid])
         members = [first if uid == first.pod.uid else queue.take(uid) for uid in uids]
@@ -126,21 +110,21 @@ class GroupCycles:
 
     def _decide_late(self, name: GroupName, members: list[QueuedPod]) -> None:
         self._decide(name, members)
-        self._scheduler.wake()
+        self._loop.wake()
 
     def _decide(self, name: GroupName, members: list[QueuedPod]) -> None:
-        scheduler = self._scheduler
+        state = self._state
         wanted = []
         for queued in members:
-            if scheduler.still_wanted(queued.pod):
+            if state.still_wanted(queued.pod):
                 wanted.append(queued)
             else:
-                scheduler.queue.done(queued.pod.uid)
+                state.queue.done(queued.pod.uid)
         if wanted:
             try:
                 trial = self._best_trial(self._info(name, wanted), wanted)
             except Exception as error:
-                trial = _Trial("", None, status=scheduler.frameworks[wanted[0].pod.scheduler_name].recover(error))
+                trial = _Trial("", None, status=state.frameworks[wanted[0].pod.scheduler_name].recover(error))
             if trial.status is None and not trial.evictions:
                 self._start(trial)
                 self._report(name, "True", "Scheduled", "")
@@ -151,20 +135,20 @@ class GroupCycles:
                 self._report(name, "False", reason, "; ".join(rejection.reasons))
         activated, self._activations.uids = self._activations.uids, []
         decided = {queued.pod.uid for queued in members}
-        scheduler.queue.activate(uid for uid in activated if uid not in decided)
-        self._steps.over()
+        state.queue.activate(uid for uid in activated if uid not in decided)
+        self._loop.end_cycle()
 
     def _info(self, name: GroupName, members: Sequence[QueuedPod]) -> PodGroupInfo:
         pods = tuple(queued.pod for queued in members)
-        leaving = self._scheduler.objects.gangs.leaving(pods[0])
+        leaving = self._state.objects.gangs.leaving(pods[0])
         nodes = {uid: node for uid, node in self._groups.pods_of(name).nodes.items() if uid not in leaving}
-        return PodGroupInfo(name, pods, nodes, self._scheduler.frameworks[pods[0].scheduler_name].preempts_any_priority)
+        return PodGroupInfo(name, pods, nodes, self._state.frameworks[pods[0].scheduler_name].preempts_any_priority)
 
     # -- finding nodes for all ------------------------------------------------------------------------------
 
     def _best_trial(self, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Trial:
         """Return the best placement on which the group can start, or the first that was tried if there is none."""
-        framework, cycle = self._scheduler.cycle_of(members[0])
+        framework, cycle = self._state.cycle_of(members[0])
         schedulers = {queued.pod.scheduler_name for queued in members}
         if len(schedulers) > 1:
             text = f"all pods in a single pod group should have the same .spec.schedulerName set: {sorted(schedulers)}"
@@ -182,7 +166,7 @@ class GroupCycles:
                 text = f"0/{len(trials)} placements are available, first placement status: {reasons}"
                 first.status = Status(first.status.code, (text,), first.status.plugin)
             return first
-        table = self._scheduler.cache.table
+        table = self._state.cache.table
         offered = [
             PodGroupAssignments(
                 trial.placement,
@@ -213,9 +197,9 @@ class GroupCycles:
 
     def _try(self, trial: _Trial, framework: Framework, group: PodGroupInfo, members: Sequence[QueuedPod]) -> _Trial:
         """Simulate placing the pods in order, then restore the table and the plugins."""
-        scheduler, nominator = self._scheduler, self._scheduler.nominator
+        state, nominator = self._state, self._state.nominator
         nominated = {pod.uid: node for pod in group.pods if (node := nominator.node_of(pod.uid)) is not None}
-        with scheduler.cache.table.fork():
+        with state.cache.table.fork():
             try:
                 self._attempt_all(trial, group, members)
             finally:
@@ -248,19 +232,19 @@ class GroupCycles:
 
     def _attempt(self, trial: _Trial, queued: QueuedPod) -> Attempt:
         """Simulate one pod and assume it on its selected or nominated node."""
-        scheduler, table = self._scheduler, self._scheduler.cache.table
-        framework, cycle = scheduler.cycle_of(queued)
+        state, table = self._state, self._state.cache.table
+        framework, cycle = state.cycle_of(queued)
         if trial.nodes is not None:
             cycle.state[PLACEMENT] = trial.nodes
         cycle.others = self._activations
         signature = sign_pod(framework.deciding, queued.pod)
         if signature in trial.hopeless:
             same = trial.hopeless[signature].of(queued.pod, cycle.attempt)
-            return Attempt(framework, cycle, queued, same, "", scheduler.bindings.post)
-        decision = framework.schedule(queued.pod, cycle, top=scheduler.candidates)
-        attempt = Attempt(framework, cycle, queued, decision, decision.node or "", scheduler.bindings.post)
+            return self._cycles.new_attempt(queued, framework, cycle, same)
+        decision = framework.schedule(queued.pod, cycle, top=state.candidates)
+        attempt = self._cycles.new_attempt(queued, framework, cycle, decision)
         if decision.outcome is Outcome.UNSCHEDULABLE and trial.post_filters:
-            tried = self._steps.post_filter(attempt)
+            tried = self._cycles.post_filter(attempt)
             if signature is not None and tried.status is not None:
                 trial.hopeless[signature] = decision
             if tried.status is None and tried.nominated_node:
@@ -275,7 +259,7 @@ class GroupCycles:
             status = framework.reserve(cycle, queued.pod, attempt.node)
             if status is None:
                 trial.hopeless.clear()
-                scheduler.nominator.remove(queued.pod.uid)
+                state.nominator.remove(queued.pod.uid)
                 devices = cycle.devices if cycle.claimed_devices is None else cycle.claimed_devices
                 table.add_pod(queued.pod, attempt.node, devices)
             else:
@@ -289,7 +273,7 @@ class GroupCycles:
     ) -> Status | None:
         """Run PlacementFeasible: None if the group may start, WAIT if not yet, otherwise the rejection."""
         waiting: Status | None = None
-        framework, cycle = self._scheduler.cycle_of(queued)
+        framework, cycle = self._state.cycle_of(queued)
         if trial.nodes is not None:
             cycle.state[PLACEMENT] = trial.nodes
         for plugin in self._feasibility_plugins[framework.profile.scheduler_name]:
@@ -307,11 +291,11 @@ class GroupCycles:
         """Place all pods that found a node. The others wait for another turn of the group."""
         for attempt in trial.attempts:
             if attempt.node:
-                attempt.cycle.others = self._steps.others
-                self._steps.place(attempt)
+                attempt.cycle.others = self._cycles.others
+                self._cycles.reserve_and_permit(attempt)
             else:
-                self._steps.failed(attempt, attempt.decision.message(), attempt.decision.plugins, "")
-            self._publish(attempt.decision)
+                self._failures.requeue(attempt, attempt.decision.message(), attempt.decision.plugins, "")
+            self._state.publish(attempt.decision)
 
     def _requeue_all(self, trial: _Trial, members: Sequence[QueuedPod]) -> None:
         """Requeue all pods of a group that does not fit or must preempt first."""
@@ -322,22 +306,21 @@ class GroupCycles:
             attempt.retry_signature = signature
             attempt.cycle.awaits_admission = awaits_admission
             if trial.status is None and queued.pod.uid in trial.evictions:
-                self._steps.preempt(attempt, trial.evictions[queued.pod.uid])
+                self._cycles.preempt(attempt, trial.evictions[queued.pod.uid])
             elif trial.status is not None or not attempt.node:
                 self._refuse(attempt, trial.status or Status.unschedulable(_PREEMPTING))
             else:
                 attempt.decision = rejected(attempt.decision, Status.unschedulable(_PREEMPTING))
-                self._steps.failed(attempt, _PREEMPTING, frozenset(), attempt.node)
+                self._failures.requeue(attempt, _PREEMPTING, frozenset(), attempt.node)
             # A retry records decisions only for the first pod and those that were tried.
             if attempt.decision.attempt == 1 or queued.pod.uid in known or queued is members[0]:
-                self._publish(attempt.decision)
+                self._state.publish(attempt.decision)
 
     def _retry_signatures(self, trial: _Trial, members: Sequence[QueuedPod]) -> list[Hashable | None]:
-        retries = self._scheduler.retries
-        if retries is None or trial.attempts or trial.status is None:
+        if trial.attempts or trial.status is None:
             return [None] * len(members)
         first = self._untried(members[0])
-        return retries.sign_group(first.cycle, members, rejected(first.decision, trial.status))
+        return self._state.retries.sign_group(first.cycle, members, rejected(first.decision, trial.status))
 
     def _refuse(self, attempt: Attempt, status: Status) -> None:
         """Requeue a pod with its own reason if it found no node, otherwise with the group's and a back-off."""
@@ -346,33 +329,24 @@ class GroupCycles:
         if not own:
             attempt.decision = decision = rejected(decision, status)
         plugins = decision.plugins if own and decision.outcome is Outcome.UNSCHEDULABLE else frozenset()
-        self._steps.failed(attempt, decision.message() if own else "; ".join(status.reasons), plugins, "")
+        self._failures.requeue(attempt, decision.message() if own else "; ".join(status.reasons), plugins, "")
 
     def _untried(self, queued: QueuedPod) -> Attempt:
-        framework, cycle = self._scheduler.cycle_of(queued)
-        n = self._scheduler.cache.table.n
+        framework, cycle = self._state.cycle_of(queued)
+        n = self._state.cache.table.n
         decision = Decision(queued.pod, Outcome.UNSCHEDULABLE, cycle.now, cycle.attempt, n, 0)
-        return Attempt(framework, cycle, queued, decision, "", self._scheduler.bindings.post)
+        return self._cycles.new_attempt(queued, framework, cycle, decision)
 
     def _report(self, name: GroupName, status: str, reason: str, message: str) -> None:
         """Update the PodGroup's scheduled condition; True is final (upstream: updatePodGroupCondition)."""
-        group = self._scheduler.objects.get(PodGroup, name.namespace, name.name)
+        group = self._state.objects.get(PodGroup, name.namespace, name.name)
         if group is None or name.workload:
             return
         known = condition_of(group.status.conditions, self._condition)
         if known is not None and (known.status == "True" or (known.reason, known.message) == (reason, message)):
             return
         new = Condition(type=self._condition, status=status, reason=reason, message=message)
-        self._scheduler.cluster.report_group(group, new)
-
-    def _publish(self, decision: Decision) -> None:
-        for observe in self._scheduler.on_decision:
-            observe(decision)
-
-
-def feasibility_plugins(framework: Framework) -> list[Any]:
-    """Return the PlacementFeasible plugins of a profile."""
-    return [plugin for plugin in framework.records.values() if "placement_feasible" in plugin.hooks]
+        self._state.cluster.report_group(group, new)
 
 
 def rejected(decision: Decision, status: Status) -> Decision:

@@ -5,17 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.attempt import Attempt
 from ksched.framework import Status
 from ksched.sim.kernel import SECOND, Kernel, Timer
 from ksched.tables import PodView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
-
 
 Released = Callable[[Attempt, int, bool], object]
 """Called on release with the attempt, the time held (ns) and whether the pod may be bound."""
@@ -27,20 +22,15 @@ class _Held:
     since: int
     timers: dict[str, Timer]
     """The timeout of each plugin that still holds the pod."""
+    allowed: Callable[[Attempt], None]
+    refused: Callable[[Attempt, Status], None]
 
 
 class HeldPods:
-    """Holds each pod until every plugin allows it or the first timeout runs out.
+    """Holds each pod until every plugin allows it or the first timeout runs out."""
 
-    ``allowed(attempt)`` is then called, or ``refused(attempt, why)``.
-    """
-
-    def __init__(
-        self, kernel: Kernel, allowed: Callable[[Attempt], None], refused: Callable[[Attempt, Status], None]
-    ) -> None:
+    def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
-        self._allowed = allowed
-        self._refused = refused
         self._held: dict[str, _Held] = {}
         self.on_release: list[Released] = []
 
@@ -54,16 +44,19 @@ class HeldPods:
         """Iterate over the held attempts, oldest first."""
         return (held.attempt for held in self._held.values())
 
-    def hold(self, attempt: Attempt) -> None:
-        """Hold the pod for the plugins that asked for it in its cycle."""
-        uid, now = attempt.pod.uid, self._kernel.now
+    def hold(
+        self, attempt: Attempt, allowed: Callable[[Attempt], None], refused: Callable[[Attempt, Status], None]
+    ) -> None:
+        """Hold the pod for the plugins that asked for it in its cycle, and then call ``allowed`` or ``refused``."""
+        uid = attempt.pod.uid
+        now = self._kernel.now
         timers = {
             plugin: self._kernel.call_at(
                 now + int(timeout * SECOND), self._timed_out, uid, plugin, timeout, priority=SCHEDULE
             )
             for plugin, timeout in attempt.cycle.waits.items()
         }
-        self._held[uid] = _Held(attempt, now, timers)
+        self._held[uid] = _Held(attempt, now, timers, allowed, refused)
 
     def deadline(self, uid: str) -> int:
         """Return when the first timeout of a held pod expires (ns)."""
@@ -84,7 +77,7 @@ class HeldPods:
         if not held.timers:
             del self._held[uid]
             self._release(held, allowed=True)
-            self._allowed(held.attempt)
+            held.allowed(held.attempt)
 
     def reject(self, uid: str, why: str, *, plugin: str = "") -> None:
         """Reject a held pod, on behalf of ``plugin``."""
@@ -93,7 +86,13 @@ class HeldPods:
             for timer in held.timers.values():
                 timer.cancel()
             self._release(held, allowed=False)
-            self._refused(held.attempt, Status.unschedulable(f"rejected while waiting on permit: {why}").by(plugin))
+            held.refused(held.attempt, Status.unschedulable(f"rejected while waiting on permit: {why}").by(plugin))
+
+    def preempt(self, uid: str) -> bool:
+        """Reject a victim of a preemption if it is held, and return whether it was."""
+        is_held = uid in self._held
+        self.reject(uid, "preempted")
+        return is_held
 
     def _release(self, held: _Held, *, allowed: bool) -> None:
         for callback in self.on_release:
@@ -128,29 +127,28 @@ class DeferredActivations:
 class OtherPods:
     """The scheduler's implementation of :class:`ksched.framework.cycle.OtherPods`."""
 
-    def __init__(self, scheduler: Scheduler, kernel: Kernel) -> None:
-        self._scheduler = scheduler
+    def __init__(self, kernel: Kernel, held: HeldPods, activate: Callable[[Iterable[str]], None]) -> None:
         self._kernel = kernel
+        self._held = held
+        self._activate = activate
 
     def waiting(self, plugin: str) -> list[WaitingPod]:
         """Return the pods held by Permit, oldest first."""
-        frameworks = self._scheduler.frameworks
         return [
             WaitingPod(
-                frameworks[pod.info.scheduler_name].assumed(plugin, pod, node_name),
-                node_name,
-                partial(self._scheduler.allow_waiting, pod.uid, plugin),
-                partial(self._reject, pod.uid, plugin),
+                attempt.framework.assumed(plugin, attempt.pod, attempt.node),
+                attempt.node,
+                partial(self._held.allow, attempt.pod.uid, plugin),
+                partial(self._reject, attempt.pod.uid, plugin),
             )
-            for pod, node_name in self._scheduler.held_by_permit()
+            for attempt in self._held
         ]
 
     def _reject(self, uid: str, plugin: str, why: str) -> None:
         """Reject the pod between this cycle and the next, so that this cycle's view stays unchanged."""
-        reject = partial(self._scheduler.reject_waiting, uid, why, plugin=plugin)
+        reject = partial(self._held.reject, uid, why, plugin=plugin)
         self._kernel.call_at(self._kernel.now, reject, priority=SCHEDULE)
 
     def activate(self, uids: Iterable[str]) -> None:
         """Move pods to the active queue from back-off or the unschedulable pods (upstream: Activate)."""
-        self._scheduler.queue.activate(uids)
-        self._scheduler.wake()
+        self._activate(uids)

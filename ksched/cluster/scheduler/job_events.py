@@ -3,33 +3,41 @@
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
-from typing import TYPE_CHECKING
 
+from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
+from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.cluster.scheduler.plan_trigger import PlanTrigger
+from ksched.cluster.scheduler.state import SchedulerState
+from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import ADMITTED, RUNNING, STALLED
 from ksched.framework.jobs.store import Job
 from ksched.objects import Pod
 from ksched.objects.scaling import WORKER_OF
-from ksched.sim.kernel import Kernel
 from ksched.tables import PodView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.job_level import JobLevel
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 class JobEvents:
     """The handlers of a job level. ``profiles`` are the scheduler names that have job policies."""
 
-    def __init__(self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, profiles: Container[str]) -> None:
-        self._scheduler = scheduler
-        self._kernel = kernel
+    def __init__(
+        self,
+        state: SchedulerState,
+        planner: Planner,
+        trigger: PlanTrigger,
+        reports: JobReports,
+        workers: ElasticWorkers,
+        profiles: Container[str],
+    ) -> None:
+        self._state = state
+        self._kernel = state.kernel
         self._profiles = profiles
-        self._planner = level.planner
-        self._store = level.planner.store
-        self._trigger = level.trigger
-        self._workers = level.workers
-        self._reports = level.reports
-        self._offered = level.offered
+        self._planner = planner
+        self._store = planner.store
+        self._trigger = trigger
+        self._workers = workers
+        self._reports = reports
+        self.offered: set[int] = set()
+        """The ids of the jobs that PostFilter plugins have seen since a pod last ended."""
 
     def add(self, pod: PodView, *others: PodView) -> bool:
         """Take charge of new pods of one spec, unless they have scheduling gates or a profile without job policies."""
@@ -62,8 +70,8 @@ class JobEvents:
         node = new.spec.node_name
         job = self._store.by_pod.get(uid)
         if job is None:
-            if old.spec.scheduling_gates and self._scheduler.queue.find(uid) and self.add(PodView(new)):
-                self._scheduler.queue.delete(uid)
+            if old.spec.scheduling_gates and self._state.queue.find(uid) and self.add(PodView(new)):
+                self._state.queue.delete(uid)
             return not node and new.spec.scheduler_name in self._profiles and not new.spec.scheduling_gates
         if new.metadata.deletion_timestamp is not None:
             self._store.remove([uid], interrupted=True)
@@ -107,7 +115,7 @@ class JobEvents:
             only_frees = True
             for pod in pods:
                 only_frees &= self._remove_of_job([pod.uid], interrupted, succeeded)
-        self._offered.clear()
+        self.offered.clear()
         if only_frees:
             self._trigger.capacity_freed()
         else:
@@ -136,6 +144,10 @@ class JobEvents:
         else:
             self._store.dirty[job] = None
             self._trigger.check_capacity()
+
+    def unreserved(self, pod: PodView) -> None:
+        """Note that a pod has lost the node that was reserved for it."""
+        self.touch(self._store.by_pod.get(pod.uid))
 
     def touch(self, job: Job | None) -> None:
         """Plan again, because a job's quorum or reserved nodes have changed."""

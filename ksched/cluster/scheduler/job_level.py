@@ -7,7 +7,6 @@ plan once the last one has been carried out as far as possible.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -17,19 +16,19 @@ from ksched.cluster.scheduler.job_events import JobEvents
 from ksched.cluster.scheduler.job_reports import JobReports
 from ksched.cluster.scheduler.job_starts import JobStarts
 from ksched.cluster.scheduler.job_stops import JobStops
+from ksched.cluster.scheduler.loop import SchedulingLoop
 from ksched.cluster.scheduler.plan_promise import PlanPromise
-from ksched.cluster.scheduler.plan_trigger import CHECK, NOTHING, PLAN, STEP, PlanTrigger
+from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN, PlanTrigger
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.cluster.scheduler.workloads import ClusterWorkloads
 from ksched.errors import PluginError
 from ksched.framework import Framework, JobPlan, JobTable
+from ksched.framework.decide.cached import Algorithm
 from ksched.framework.jobs.plan_state import Change
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.framework.shortcuts import Shortcut
-from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
+from ksched.sim.kernel import MILLISECOND, SECOND
 
 _MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
@@ -40,26 +39,25 @@ class JobLevel:
 
     Attributes:
         make_plan: A live scheduler replaces this with a function that recovers from a policy's exception.
-        offered: The ids of the jobs that PostFilter plugins have seen since a pod last ended.
     """
 
-    def __init__(self, scheduler: Scheduler, kernel: Kernel, frameworks: list[Framework]) -> None:
-        profiles = {framework.profile.scheduler_name: framework for framework in frameworks}
+    def __init__(self, state: SchedulerState, loop: SchedulingLoop, frameworks: list[Framework]) -> None:
+        profiles = {framework.profile.scheduler_name for framework in frameworks}
+        self._state = state
+        self._loop = loop
+        self._kernel = kernel = state.kernel
         self.planner = planner = Planner(frameworks[0])
         self.make_plan: Callable[[int], tuple[JobPlan, JobTable]] = planner.plan
-        self.offered: set[int] = set()
-        self.reports = JobReports(scheduler, kernel, planner)
-        self.trigger = PlanTrigger(kernel, self.reports, self._step)
-        self.workers = ElasticWorkers(planner, kernel)
-        self.events = JobEvents(self, scheduler, kernel, profiles)
-        self._starts = JobStarts(self, scheduler, kernel, frameworks)
-        self._stops = JobStops(self, scheduler, kernel, profiles)
-        self._scheduler = scheduler
-        self._kernel = kernel
+        self.reports = reports = JobReports(state, planner)
+        self.trigger = trigger = PlanTrigger(kernel, reports, self._step)
+        self.workers = workers = ElasticWorkers(planner, kernel)
+        self.events = JobEvents(state, planner, trigger, reports, workers, profiles)
+        self._starts = JobStarts(state, planner, trigger, reports, workers, frameworks, loop.activate)
+        self._stops = JobStops(state, planner, trigger, reports, workers)
         self._store = planner.store
         self._asks_post_filters = planner.allocates and any(each.preempts_any_priority for each in frameworks)
-        self._uses_caches = frameworks[0].direct_choice() is not None
-        self._skips = Shortcut.SKIPPED_PLANS.is_on()
+        self._skips_plans = Shortcut.SKIPPED_PLANS.is_on() and not self._asks_post_filters
+        self._trusts_capacity = frameworks[0].searches_all and frameworks[0].algorithm is Algorithm.CACHED
         self._millisecond = 0
         self._plan_count = 0
         self._most_jobs = 0
@@ -67,7 +65,7 @@ class JobLevel:
         self.workloads: list[ClusterWorkloads] = []
         for policy in planner.policies:
             if "connect_workloads" in policy.hooks:
-                workloads = ClusterWorkloads(scheduler.cluster, kernel, profiles, self.trigger.replan)
+                workloads = ClusterWorkloads(state.cluster, kernel, profiles, self.trigger.replan)
                 self.workloads.append(workloads)
                 policy.call("connect_workloads", workloads)
 
@@ -75,100 +73,119 @@ class JobLevel:
         """Return when a waiting job may start without a further cluster event (ns), or None for never."""
         if self.trigger.due or self.planner.starting:
             return self._kernel.now
-        if self.trigger.timer is None:
+        if self.trigger.wake_time is None:
             return None
         waiting = (job for job in self._store.by_key.values() if job.held_back())
         if self.planner.allocates and not any(self.planner.fits_now(job.missing_shapes()) for job in waiting):
             return None
-        return self.trigger.timer.time
+        return self.trigger.wake_time
 
     def held_back_pods(self) -> int:
         """Count the pods that no plan has admitted."""
         return sum(len(job.pods) - len(job.nodes) - len(job.queued) for job in self._store.by_key.values())
 
     def _step(self) -> None:
-        scheduler = self._scheduler
-        while scheduler.is_idle:
-            scheduler.dispatcher.is_called_next = True
+        dispatcher = self._state.dispatcher
+        while self._loop.is_idle:
+            dispatcher.is_called_next = True
             self._advance()
-            scheduler.dispatcher.proceed()
+            dispatcher.proceed()
             # Going on at once saves an event, but only if no other event would have come first.
             if not (self.trigger.due and self._kernel.comes_next(PLAN_JOBS)):
                 break
-        self.trigger.is_scheduled = False
-        scheduler.wake()
+        self.trigger.end_step()
+        self._loop.wake()
 
     def _advance(self) -> None:
-        """Admit the next job, after as many plans as that takes."""
-        trigger = self.trigger
-        starts = self._starts
-        if starts.admitted:
-            starts.check_admitted()
+        """Follow up on the last admission, and make the next one."""
+        if self._starts.admitted:
+            self._starts.check_admitted()
         if self.workers.shrunk:
             for job, change in self.workers.replacements():
                 self._carry_out(job, change, reserves=True)
         if self._store.has_workers:
             self.workers.release_orphans()
-        while not (self.planner.starting and starts.admit_next()):
+        self._admit_next()
+        if not self._starts.admitted:
+            self._store.sync(self._kernel.now)
+            self.trigger.report_arrivals()
+
+    def _admit_next(self) -> None:
+        """Admit the next job, after as many plans as that takes."""
+        trigger = self.trigger
+        while not (self.planner.starting and self._starts.admit_next()):
             if trigger.due is CHECK:
                 self._store.sync(self._kernel.now)
-                if trigger.promise is None or trigger.promise.may_start():
-                    trigger.due = PLAN
+                trigger.settle_check()
             if trigger.due is not PLAN:
-                trigger.due = NOTHING
-                break
-            if not self._scheduler.is_idle:
-                break
+                trigger.rest()
+                return
+            if not self._loop.is_idle:  # a plan must see where the pods in the queue land
+                return
             self._plan()
             if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
-                break
-        if starts.admitted:
-            return
-        self._store.sync(self._kernel.now)
-        if trigger.arrived and trigger.due is not PLAN:
-            self.reports.report_arrivals(trigger.arrived)
-            trigger.arrived.clear()
+                return
 
     def _plan(self) -> None:
-        planner = self.planner
-        trigger = self.trigger
+        """Ask the policies for a plan, carry it out, and decide when to ask again."""
+        # An admitted job that can no longer start goes back to waiting, so that the policies may decide about it.
         if self._store.states.stalled:
             self._stops.review_stalled()
         has_stalled = bool(self._store.states.stalled)
-        sees_change = self._asks_post_filters and planner.is_outdated()
-        trigger.due = STEP
+        has_new_offers = self._asks_post_filters and self.planner.is_outdated()
+
+        self.trigger.begin_plan()
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
-        if planner.confirmed.follow(plan):
-            trigger.replan()
+        has_forgotten_start = self.planner.confirmed.follow(plan)
+        if has_forgotten_start:  # the next plan makes it for the policy
+            self.trigger.replan()
             return
+
+        # No decision may rest on a guess of where an earlier job of this plan will land.
         is_cut = plan.guesses.resolve()
-        self._starts.is_provisional = plan.guesses.is_provisional
         reserves = self._reserves(plan)
+        self._carry_out_changes(plan, jobs, reserves)
+        if is_cut:
+            self._plan_the_rest_again(jobs)
+            return
+
+        if not self.planner.allocates:  # the policies only hold jobs, and leave the rest to the scheduling queue
+            self._starts.admit_all(plan, jobs)
+        self.reports.report_waiting(plan, jobs)
+        self.trigger.end_plan(self._promise(plan, jobs, is_settled=not (reserves or has_stalled)))
+        self._follow_up(plan, jobs, has_new_offers)
+
+    def _carry_out_changes(self, plan: JobPlan, jobs: JobTable, reserves: bool) -> None:
+        self._starts.is_provisional = plan.guesses.is_provisional
         if reserves:  # while the victims still have their nodes
             self.reports.report_preemptions(plan, jobs)
         for row, change in plan.changes.items():
             self._carry_out(self._store.listed[row], change, reserves, row in plan.guesses.pinned)
-        if is_cut:  # the policies decide again about the rest, as if they had not seen it
-            planner.reopen_rounds()
-            self._store.changed |= jobs.changed_jobs
-            trigger.replan()
-            return
-        if not planner.allocates:
-            self._starts.admit_all(plan, jobs)
-        self.reports.report_waiting(plan, jobs)
-        trigger.arrived.clear()
-        trigger.promise = None
+
+    def _plan_the_rest_again(self, jobs: JobTable) -> None:
+        """Let the policies decide again about what was cut from their plan, as if they had not seen it."""
+        self.planner.reopen_rounds()
+        self._store.changed |= jobs.changed_jobs
+        self.trigger.replan()
+
+    def _promise(self, plan: JobPlan, jobs: JobTable, *, is_settled: bool) -> PlanPromise | None:
+        """Shortcut: return what the policies promise about their next plans, so that some need not be made."""
         has_promised = plan.only_starts or plan.blocked_priority is not None
-        if self._skips and has_promised and not (reserves or has_stalled or self._asks_post_filters):
-            trigger.promise = PlanPromise(planner, plan, jobs, trusts_capacity=self._uses_caches)
-        if plan.changes and sees_change:
-            trigger.require(PLAN)  # to offer the jobs that are left
-        elif plan.changes and plan.repeats:
-            trigger.require(CHECK)
-        elif self._asks_post_filters and not (plan.changes or planner.starting):
+        if has_promised and is_settled and self._skips_plans:
+            return PlanPromise(self.planner, plan, jobs, trusts_capacity=self._trusts_capacity)
+        return None
+
+    def _follow_up(self, plan: JobPlan, jobs: JobTable, has_new_offers: bool) -> None:
+        """Ask for the further plans that a plan needs. PostFilter plugins get their turn after the last one."""
+        if plan.changes:
+            if has_new_offers:
+                self.trigger.require(PLAN)
+            elif plan.repeats:
+                self.trigger.require(CHECK)
+        elif self._asks_post_filters and not self.planner.starting:
             self._offer_to_post_filters(plan, jobs)
-        trigger.wake_at(plan.wake_ns)
+        self.trigger.wake_at(plan.wake_ns)
 
     def _reserves(self, plan: JobPlan) -> bool:
         """Return whether a plan's starts need their capacity kept, because they wait for pods or name their nodes."""
@@ -191,8 +208,8 @@ class JobLevel:
         """Give the jobs that do not fit one attempt, for a PostFilter plugin that chooses victims by its own rule."""
         rows = plan.order if plan.blocked is None else np.array([plan.blocked])
         for job in map(jobs.record, rows[plan.waiting[rows]]):
-            if job.id not in self.offered and not self.planner.fits_now(job.missing_shapes()):
-                self.offered.add(job.id)
+            if job.id not in self.events.offered and not self.planner.fits_now(job.missing_shapes()):
+                self.events.offered.add(job.id)
                 self._starts.offer(job)
 
     def _count_plan(self, jobs: int) -> None:

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
 from ksched.cluster.scheduler.group_cycle import rejected
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, JobPlan, JobTable, Outcome, QueuedPod, Status
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
-from ksched.sim.kernel import SECOND, Kernel
+from ksched.sim.kernel import SECOND
 from ksched.tables import NODE, PodView
 from ksched.tables.arrays import IntArray
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 class JobEvent(NamedTuple):
@@ -34,7 +32,7 @@ class JobEvent(NamedTuple):
 class JobReports:
     """Notifies the listeners in ``on_event``. A waiting job is reported once per reason."""
 
-    def __init__(self, scheduler: Scheduler, kernel: Kernel, planner: Planner) -> None:
+    def __init__(self, state: SchedulerState, planner: Planner) -> None:
         self.on_event: list[Callable[[JobEvent], object]] = []
         self.as_attempts = True
         """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""
@@ -50,8 +48,8 @@ class JobReports:
         self._listed: tuple[object, list[tuple[str, QueuedPod]]] = (None, [])
         self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
         """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
-        self._scheduler = scheduler
-        self._kernel = kernel
+        self._state = state
+        self._kernel = state.kernel
         self._planner = planner
 
     def emit(self, job: Job, action: str, size: int, plugin: str, reason: str, pods: Sequence[PodView]) -> None:
@@ -95,7 +93,7 @@ class JobReports:
         if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
             plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
             self.emit(job, "wait", size, plugin, reason, pods)
-            if self.as_attempts or self._scheduler.cluster.stores_conditions:
+            if self.as_attempts or self._state.cluster.stores_conditions:
                 for pod in pods:
                     self._mark(pod, Status.unschedulable(reason, resolvable=False).by(plugin), is_held=bool(code))
 
@@ -106,23 +104,23 @@ class JobReports:
             if change.preemptor is not None and (job := jobs.record(row)).nodes:
                 own = victims.setdefault((change.preemptor, change.policy.name), {})
                 own |= {job.pods[uid].key: (job.pods[uid], node) for uid, node in job.nodes.items()}
-        scheduler = self._scheduler
+        state = self._state
         reason = "waiting for preempted pods to terminate"
         for (row, plugin), own in victims.items():
             for pod in jobs.record(row).held_back()[:1]:
-                planned = [scheduler.cache.table.node_names[node] for node in plan.nodes(row)]
+                planned = [state.cache.table.node_names[node] for node in plan.nodes(row)]
                 decision = self._failed_attempt(pod, Status.unschedulable(reason).by(plugin))
                 decision.victims = tuple(own)
                 decision.nominated_node = planned[-1] if planned else next(iter(own.values()))[1]
                 self._publish(decision, f"{plugin}: {reason}")
-                for recorder in scheduler.recorders:
+                for recorder in state.recorders:
                     for victim, _ in own.values():
-                        recorder.preempted(PodView(scheduler.known(victim) or victim.pod), pod)
+                        recorder.preempted(PodView(state.known(victim) or victim.pod), pod)
 
     def not_admitted(self) -> list[tuple[str, QueuedPod]]:
         """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan."""
         store = self._planner.store
-        version = (self.version, self._scheduler.progress.version)
+        version = (self.version, self._state.progress.version)
         if self._listed[0] != version:
             ids = [] if self._order is None else np.array(self._order[0])[self._order[1]].tolist()
             ranks = {number: rank for rank, number in enumerate(ids)}
@@ -151,19 +149,18 @@ class JobReports:
         return plugin, "waiting for free capacity or for its turn"
 
     def _mark(self, pod: PodView, status: Status, *, is_held: bool) -> None:
-        scheduler = self._scheduler
+        state = self._state
         message = f"{status.plugin}: {status.reasons[0]}"
-        scheduler.cluster.report_unschedulable(pod, "SchedulingGated" if is_held else "Unschedulable", message, None)
+        state.cluster.report_unschedulable(pod, "SchedulingGated" if is_held else "Unschedulable", message, None)
         if self.as_attempts and pod.uid not in self.attempts:
             self._publish(self._failed_attempt(pod, status), message)
 
     def _failed_attempt(self, pod: PodView, status: Status) -> Decision:
         attempt = self.attempts[pod.uid] = self.attempts.get(pod.uid, 0) + 1
-        nodes = self._scheduler.cache.table.n
+        nodes = self._state.cache.table.n
         return rejected(Decision(pod, Outcome.UNSCHEDULABLE, self._kernel.now, attempt, nodes, 0), status)
 
     def _publish(self, decision: Decision, message: str) -> None:
-        for observe in self._scheduler.on_decision:
-            observe(decision)
-        for recorder in self._scheduler.recorders:
+        self._state.publish(decision)
+        for recorder in self._state.recorders:
             recorder.failed(decision, message)

@@ -3,28 +3,36 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from enum import Enum, auto
 from functools import reduce
 from itertools import zip_longest
-from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ksched.cluster.priorities import PLAN_JOBS
-from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN
+from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
+from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN, PlanTrigger
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Framework, JobPlan, JobTable
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import PATIENCE
+from ksched.framework.jobs.planner import PATIENCE, Planner
 from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING
 from ksched.framework.jobs.store import Job, Start
-from ksched.sim.kernel import SECOND, Kernel
+from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
 from ksched.tables.arrays import Int64Array
 
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.job_level import JobLevel
-    from ksched.cluster.scheduler.scheduler import Scheduler
+
+class _Places(Enum):
+    """Whether the places that a plan has chosen for a job's pods can be used."""
+
+    READY = auto()
+    OCCUPIED = auto()
+    """Not yet, but pods are still leaving."""
+    USELESS = auto()
 
 
 class JobStarts:
@@ -35,18 +43,28 @@ class JobStarts:
         is_provisional: Whether the last plan may have skipped a job because of where it expected the others.
     """
 
-    def __init__(self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, frameworks: Sequence[Framework]) -> None:
+    def __init__(
+        self,
+        state: SchedulerState,
+        planner: Planner,
+        trigger: PlanTrigger,
+        reports: JobReports,
+        workers: ElasticWorkers,
+        frameworks: Sequence[Framework],
+        activate: Callable[[list[str]], None],
+    ) -> None:
+        self._activate = activate
         self.admitted: list[tuple[Job, Start, list[str]]] = []
         self.is_provisional = False
-        self._scheduler = scheduler
-        self._kernel = kernel
-        self._planner = level.planner
-        self._store = level.planner.store
-        self._states = level.planner.store.states
-        self._capacity = level.planner.capacity
-        self._reports = level.reports
-        self._trigger = level.trigger
-        self._workers = level.workers
+        self._state = state
+        self._kernel = state.kernel
+        self._planner = planner
+        self._store = planner.store
+        self._states = planner.store.states
+        self._capacity = planner.capacity
+        self._reports = reports
+        self._trigger = trigger
+        self._workers = workers
         self._in_batches = frameworks[0].plan is not None
         self._limits: dict[str, NodeLimits] = {}
         for framework in frameworks:
@@ -160,32 +178,34 @@ class JobStarts:
             return planner.fits_now(shapes)
         # Free amounts do not tell which devices the other starts wait for.
         is_pinned = start.is_pinned or (any(start.devices) and len(planner.starting) > 1)
-        if is_pinned and shapes == start.shapes and (is_ready := self._pin(job, start, pods)) is not None:
-            return is_ready
+        if is_pinned and shapes == start.shapes:
+            places = self._pin(job, start, pods)
+            if places is not _Places.USELESS:
+                return places is _Places.READY
         if is_unrivalled:
             return planner.fits_now(shapes)
         return self._confine_reserved(job, start, pods, shapes)
 
-    def _pin(self, job: Job, start: Start, pods: list[PodView]) -> bool | None:
-        """Give pods exactly their planned places. Return False to wait for those, and None if they are of no use."""
+    def _pin(self, job: Job, start: Start, pods: list[PodView]) -> _Places:
+        """Give pods exactly their planned places, if those are ready."""
         planner = self._planner
         table = self._capacity.table
         planned = self._capacity.placement(start.nodes, start.shapes, start.devices)
         if -1 in planned.rows:
-            return None
+            return _Places.USELESS
         if not (planner.fits_now(start.shapes) and planner.room.holds(planned)):
-            return False if planner.leaving else None
+            return _Places.OCCUPIED if planner.leaving else _Places.USELESS
         shape = start.shapes[0]
         is_uniform = len(set(start.shapes)) == 1
-        if is_uniform and planner.room.total(shape) == len(pods) and self._scheduler.decides_at_once:
-            return True  # they fit nowhere else
+        if is_uniform and planner.room.total(shape) == len(pods) and self._state.decides_at_once:
+            return _Places.READY  # they fit nowhere else
         first_rows = [row for row, own in zip(*planned, strict=True) if own == shape]
         if planner.rejections(job, shape, first_rows, []):
-            return None
+            return _Places.USELESS
         for pod, node, devices in zip_longest(pods, start.nodes, start.devices):
             choices = {node: [devices]} if devices else None
             self._limits[pod.uid] = NodeLimits({node: 1}, [pod.uid], table, choices)
-        return True
+        return _Places.READY
 
     def _confine_reserved(self, job: Job, start: Start, pods: list[PodView], shapes: list[int]) -> bool:
         capacity = self._capacity
@@ -214,7 +234,7 @@ class JobStarts:
             allowed = np.minimum(allowed, limits)
         if allowed.sum() < len(pods):
             return False
-        may_change = limits is not None and not self._scheduler.decides_at_once  # other nodes may become free
+        may_change = limits is not None and not self._state.decides_at_once  # other nodes may become free
         is_narrower = (allowed < capacity.room(shapes[0], free).clip(max=len(pods))).any()
         if may_change or is_narrower or start.device_choices or not is_uniform:
             uids = [pod.uid for pod in pods]
@@ -235,19 +255,19 @@ class JobStarts:
         self._enqueue(job, job.held_back(), False)
 
     def _enqueue(self, job: Job, pods: list[PodView], may_bypass: bool) -> None:
-        scheduler = self._scheduler
+        state = self._state
         attempts = self._reports.attempts
         self._store.dirty[job] = None
-        scheduler.progress.version += 1
+        state.progress.version += 1
         for pod in pods:
             job.queued[pod.uid] = None
             if attempts and pod.is_current and pod.uid in attempts:
                 pod.earlier_attempts = attempts.pop(pod.uid)  # type: ignore[misc]  # such a view has no slots
-        if may_bypass and scheduler.dispatcher.bypass(pods):
+        if may_bypass and state.dispatcher.bypass(pods):
             return
         for pod in pods:
-            scheduler.queue.add(pod, self._kernel.now)
-            if pod.uid in attempts and (queued := scheduler.queue.find(pod.uid)) is not None:
+            state.queue.add(pod, self._kernel.now)
+            if pod.uid in attempts and (queued := state.queue.find(pod.uid)) is not None:
                 queued.attempts = attempts.pop(pod.uid)
 
     # -- landing --------------------------------------------------------------------------------------------
@@ -273,6 +293,7 @@ class JobStarts:
 
     def _stall(self, job: Job, start: Start, uids: list[str]) -> None:
         job.has_stalled = True
+        # Unequal pods may fit only as the plan packs them, or only where the filters allow. Try each way in turn.
         job.follows_plan = not job.follows_plan
         self._store.dirty[job] = None
         if self._planner.allocates:
@@ -280,10 +301,6 @@ class JobStarts:
         self._trigger.replan()
         self._cancel_unreserved()
         if uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
-            self._kernel.call_later(SECOND, self._retry, uids)
+            self._kernel.call_later(SECOND, self._activate, uids)
         if start.limits is not None:
             self._planner.warn(f"job {job.template.job} found no place on its planned nodes and may use others")
-
-    def _retry(self, uids: list[str]) -> None:
-        self._scheduler.queue.activate(uids)
-        self._scheduler.wake()

@@ -2,39 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import cache, partial
-from typing import TYPE_CHECKING
 
-from ksched.cluster.scheduler.plan_trigger import PLAN
-from ksched.framework import Framework
+from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
+from ksched.cluster.scheduler.job_reports import JobReports
+from ksched.cluster.scheduler.plan_trigger import PLAN, PlanTrigger
+from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework.jobs.plan_state import Change
+from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job
 from ksched.objects import Condition
 from ksched.objects.wellknown import DISRUPTION_TARGET, PREEMPTION_BY_SCHEDULER, STOPPED_BY_JOB_POLICY
-from ksched.sim.kernel import SECOND, Kernel
+from ksched.sim.kernel import SECOND
 from ksched.tables import PodView
-
-if TYPE_CHECKING:
-    from ksched.cluster.scheduler.job_level import JobLevel
-    from ksched.cluster.scheduler.scheduler import Scheduler
 
 
 class JobStops:
-    """Stops the jobs of a job level. ``profiles`` has the frameworks by scheduler name."""
+    """Stops the jobs of a job level."""
 
     def __init__(
-        self, level: JobLevel, scheduler: Scheduler, kernel: Kernel, profiles: Mapping[str, Framework]
+        self,
+        state: SchedulerState,
+        planner: Planner,
+        trigger: PlanTrigger,
+        reports: JobReports,
+        workers: ElasticWorkers,
     ) -> None:
-        self._scheduler = scheduler
-        self._kernel = kernel
-        self._profiles = profiles
-        self._planner = level.planner
-        self._store = level.planner.store
-        self._reports = level.reports
-        self._trigger = level.trigger
-        self._workers = level.workers
+        self._state = state
+        self._kernel = state.kernel
+        self._planner = planner
+        self._store = planner.store
+        self._reports = reports
+        self._trigger = trigger
+        self._workers = workers
 
     def stop(self, job: Job, change: Change) -> None:
         """Stop all pods of a job."""
@@ -49,7 +50,7 @@ class JobStops:
         if job.queued:
             self._trigger.require(PLAN)  # no event follows from pods that never had a node
             for uid in list(job.queued):
-                self._scheduler.reject_waiting(uid, "preempted")
+                self._state.held.preempt(uid)
         self._take_back(job)
         self._workers.delete(job)
         pods = [job.pods[uid] for uid in job.nodes]
@@ -66,7 +67,7 @@ class JobStops:
         self._store.sync(self._kernel.now)
         for job in list(stalled):
             lacks_quorum = len(job.nodes | job.queued) < job.min_size
-            is_nominated = any(map(self._scheduler.nominator.node_of, job.queued))
+            is_nominated = any(map(self._state.nominator.node_of, job.queued))
             if lacks_quorum or not (is_nominated or self._planner.fits_now(job.missing_shapes())):
                 self._take_back(job)
 
@@ -83,15 +84,15 @@ class JobStops:
             self._workers.delete(job, keep_placed=True)
 
     def _dequeue(self, pod: PodView) -> None:
-        scheduler = self._scheduler
-        queued = scheduler.queue.find(pod.uid)
+        state = self._state
+        queued = state.queue.find(pod.uid)
         if queued is not None and queued.attempts:
             self._reports.attempts[pod.uid] = queued.attempts
-        scheduler.queue.delete(pod.uid)
-        if scheduler.nominator.node_of(pod.uid) is not None:
-            scheduler.nominator.remove(pod.uid)
-            scheduler.cluster.nominate(pod, None)
-        framework = self._profiles[pod.scheduler_name]
+        state.queue.delete(pod.uid)
+        if state.nominator.node_of(pod.uid) is not None:
+            state.nominator.remove(pod.uid)
+            state.cluster.nominate(pod, None)
+        framework = state.frameworks[pod.scheduler_name]
         for plugin in framework.at["permit"]:  # gang plugins must not wait for it
             if "pod_gone" in plugin.hooks:
                 plugin.call("pod_gone", pod, self._kernel.now)
@@ -101,8 +102,8 @@ class JobStops:
             if error is not None:
                 self._kernel.call_later(SECOND, partial(self._evict, pod, condition))
 
-        if self._scheduler.still_wanted(pod):
-            self._scheduler.cluster.evict(pod, condition, retry)
+        if self._state.still_wanted(pod):
+            self._state.cluster.evict(pod, condition, retry)
 
 
 @cache

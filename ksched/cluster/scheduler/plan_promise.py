@@ -1,7 +1,4 @@
-"""Decide which arrivals and completions need a new plan, from what the policies promised in the last one.
-
-``KSCHED_PLAIN=1`` ignores the promise about capacity, and has to give the same schedules.
-"""
+"""Decide which arrivals and completions need a new plan, from what the policies promised in the last one."""
 
 from __future__ import annotations
 

@@ -27,73 +27,110 @@ NOTHING, STEP, CHECK, PLAN = Due  # looking up a member through its class is slo
 
 
 class PlanTrigger:
-    """Collects the reasons for a step, and schedules one call of ``step`` for all those of an instant.
-
-    Attributes:
-        due: What the next step has to do.
-        promise: What the policies promised in the last plan, for as long as it holds.
-        arrived: The jobs that have arrived without a plan, and have yet to be reported as waiting.
-        timer: The call that a policy has asked for.
-    """
+    """Collects the reasons for a step, and schedules one call of ``step`` for all those of an instant."""
 
     def __init__(self, kernel: Kernel, reports: JobReports, step: Callable[[], None]) -> None:
-        self.due = NOTHING
-        self.promise: PlanPromise | None = None
-        self.arrived: dict[Job, None] = {}
-        self.timer: Timer | None = None
-        self.is_scheduled = False
+        self._due = NOTHING
+        self._promise: PlanPromise | None = None
+        """What the policies promised in the last plan, for as long as it holds."""
+        self._arrived: dict[Job, None] = {}
+        """The jobs that have arrived without a plan, and have yet to be reported as waiting."""
+        self._timer: Timer | None = None
+        self._is_scheduled = False
         self._kernel = kernel
         self._reports = reports
         self._step = step
 
+    @property
+    def due(self) -> Due:
+        """What the next step has to do."""
+        return self._due
+
+    @property
+    def wake_time(self) -> int | None:
+        """The time of the call that a policy has asked for (ns)."""
+        return None if self._timer is None else self._timer.time
+
+    # -- asking for a step ----------------------------------------------------------------------------------
+
     def require(self, due: Due) -> None:
         """Raise what is due, from within a step."""
-        if due > self.due:
-            self.due = due
+        if due > self._due:
+            self._due = due
 
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
-        self.due = PLAN
-        self.promise = None
+        self._due = PLAN
+        self._promise = None
         self.check_capacity()
 
     def check_capacity(self) -> None:
         """Ask for a step at this instant, which makes a plan if a job may start."""
-        if self.due < CHECK:
-            self.due = CHECK
+        if self._due < CHECK:
+            self._due = CHECK
         self._reports.version += 1
         self.resume()
 
     def job_arrived(self, job: Job, priority: int) -> None:
         """Ask for as little as the promise allows, after a pod of this priority has joined a job."""
-        promise = self.promise
+        promise = self._promise
         if promise is not None and priority == job.template.priority and promise.only_waits(job):
-            self.arrived[job] = None
+            self._arrived[job] = None
             self.require(STEP)
             self.resume()
         elif promise is not None and promise.covers(job):
-            self.arrived[job] = None
+            self._arrived[job] = None
             self.check_capacity()
         else:
             self.replan()
 
     def capacity_freed(self) -> None:
         """Ask for as little as the promise allows, after a change that can only let waiting jobs fit."""
-        if self.promise is not None and self.promise.only_starts:
+        if self._promise is not None and self._promise.only_starts:
             self.check_capacity()
         else:
             self.replan()
 
     def resume(self) -> None:
         """Schedule the next step, if one is due."""
-        if self.due and not self.is_scheduled:
-            self.is_scheduled = True
+        if self._due and not self._is_scheduled:
+            self._is_scheduled = True
             self._kernel.call_at(self._kernel.now, self._step, priority=PLAN_JOBS)
 
     def wake_at(self, time: int | None) -> None:
         """Replace the policies' timer. It fires just before the step of its instant."""
-        if self.timer is not None and self.timer.time != time:
-            self.timer.cancel()
-            self.timer = None
-        if self.timer is None and time is not None:
-            self.timer = self._kernel.call_at(time, self.replan, priority=PLAN_JOBS - 1)
+        if self._timer is not None and self._timer.time != time:
+            self._timer.cancel()
+            self._timer = None
+        if self._timer is None and time is not None:
+            self._timer = self._kernel.call_at(time, self.replan, priority=PLAN_JOBS - 1)
+
+    # -- during a step --------------------------------------------------------------------------------------
+
+    def settle_check(self) -> None:
+        """Decide whether the check that is due needs a plan. The job store must be current."""
+        if self._promise is None or self._promise.may_start():
+            self._due = PLAN
+
+    def rest(self) -> None:
+        """Note that the last plan has been carried out as far as possible."""
+        self._due = NOTHING
+
+    def begin_plan(self) -> None:
+        """Note that the policies are about to see all changes so far."""
+        self._due = STEP
+
+    def end_plan(self, promise: PlanPromise | None) -> None:
+        """Note a complete plan, which has reported the jobs that wait."""
+        self._arrived.clear()
+        self._promise = promise
+
+    def report_arrivals(self) -> None:
+        """Report the new jobs as waiting, unless a plan is due that may start them."""
+        if self._arrived and self._due is not PLAN:
+            self._reports.report_arrivals(self._arrived)
+            self._arrived.clear()
+
+    def end_step(self) -> None:
+        """Allow the next step to be scheduled."""
+        self._is_scheduled = False

@@ -115,7 +115,7 @@ class StartupLog:
             if decision.node is not None and row is not None:
                 now = self._kernel.now
                 self._decided.append(row)
-                self._t_taken.append((scheduler.cycle_began if takes_time else now) // 1000)
+                self._t_taken.append((scheduler.loop.cycle_began if takes_time else now) // 1000)
                 self._t_decided.append(now // 1000)
 
         return decided

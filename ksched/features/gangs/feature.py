@@ -61,7 +61,7 @@ class GangsFeature(Feature[None]):
         if not self._count or any(framework.permits for framework in self._scheduler.frameworks.values()):
             return ()
         gangs = "1 workload is a gang" if self._count == 1 else f"{self._count:,} workloads are gangs"
-        if not self._scheduler.dispatcher.takes_pods:
+        if not self._scheduler.state.dispatcher.takes_pods:
             return (
                 f"{gangs} (gang_min). Modelled policies keep gangs whole unless they disable Coscheduling; an external "
                 "scheduler does so only if it reads ksched's gang annotations",
@@ -130,7 +130,7 @@ class GroupLog:
         self._in_vain: Counter[str] = Counter()
         self._in_vain_ns: Counter[str] = Counter()
         for scheduler in schedulers:
-            scheduler.on_release.append(self._released)
+            scheduler.state.held.on_release.append(self._released)
 
     def _released(self, attempt: Attempt, held_ns: int, allowed: bool) -> None:
         workload = attempt.pod.workload

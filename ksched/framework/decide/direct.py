@@ -80,11 +80,13 @@ class DirectChoice:
         if self._table.n == 1 and self._may_skip_scores and self._fits_only_node(pod, new_cycle):
             return 0
         entry = self.entry(pod)
-        if entry is None or (self._check is not None and not self._check.lets_pass()):
+        if entry is None or (self._check is not None and self._check.is_due):
             return None
         tied = self._cache.best_rows(entry, needs_scores=False)
         if tied is None or not len(tied):
             return None
+        if self._check is not None:
+            self._check.count_unchecked()
         calls = entry.uncached
         if calls is not None and calls.calls_scores and not self._is_first_fit:
             tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))

@@ -11,7 +11,7 @@ from dataclasses import replace
 import numpy as np
 
 from ksched.errors import PluginError
-from ksched.framework.decide.evaluation import DecidingPlugins
+from ksched.framework.decide.evaluation import DecidingPlugins, Filtered
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, raw_scores_of, wants_score
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
@@ -43,30 +43,32 @@ class NodeLocalCheck:
         self._decisions = 0
         self._next = 1
 
-    def lets_pass(self) -> bool:
-        """Count a decision and return True, unless it is to be checked."""
-        is_unchecked = self._decisions + 1 < self._next
-        self._decisions += is_unchecked
-        return is_unchecked
-
+    @property
     def is_due(self) -> bool:
-        """Count a decision, and return whether it is to be checked."""
-        if self.lets_pass():
-            return False
-        self._decisions = count = self._decisions + 1
-        self._next = count + (1 if count < _FIRST_DECISIONS else min(count // 8, _LONGEST_GAP))
-        return True
+        """Whether the next decision is to be checked, so that it must not take a shortcut."""
+        return self._decisions + 1 >= self._next
 
-    def check(self, evaluation: Evaluation, scored: IntArray | None) -> None:
-        """Check an evaluation that has filtered all nodes and then scored the rows ``scored``, if any.
+    def count_unchecked(self) -> None:
+        """Count a decision that was not due."""
+        self._decisions += 1
+
+    def after_decision(self, evaluation: Evaluation, filtered: Filtered) -> None:
+        """Count a decision, and check the cached results behind it if that is due.
 
         Raises:
             NotNodeLocal: A plugin's results differ.
         """
-        if evaluation.cache_key() is not None:
-            with evaluation.cycle.objects.plugin_values.paused():
-                for plugin in self.suspects:
-                    self._check(plugin, evaluation, scored)
+        self._decisions += 1
+        if self._decisions < self._next:
+            return
+        gap = 1 if self._decisions < _FIRST_DECISIONS else min(self._decisions // 8, _LONGEST_GAP)
+        self._next = self._decisions + gap
+        if filtered.rows is not None or evaluation.cache_key() is None:  # the cache took no part
+            return
+        scored = filtered.feasible_rows() if filtered.count else None
+        with evaluation.cycle.objects.plugin_values.paused():
+            for plugin in self.suspects:
+                self._check(plugin, evaluation, scored)
 
     def _check(self, plugin: PluginRecord, evaluation: Evaluation, scored: IntArray | None) -> None:
         plugins, table, kept = self._plugins, self._plugins.table, evaluation.kept

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
@@ -13,9 +13,10 @@ from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 
 if TYPE_CHECKING:
-    from ksched.framework.queue.requeueing import Change
+    from ksched.framework.queue.requeueing import Change, Interest
 
 NO_SLOT = -1
+_DEPENDS = -1
 _NO_PLUGINS: frozenset[str] = frozenset()
 
 
@@ -175,6 +176,8 @@ class Members(RowStore):
     record: Int64Array
     """The recorder's number for the pod."""
     reported: Int64Array
+    is_unsigned: Int64Array
+    """Whether its signature was discarded."""
 
     _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended", "reported")
 
@@ -183,8 +186,6 @@ class Members(RowStore):
         self.kinds = Kinds()
         self.pods: dict[int, QueuedPod] = {}
         """By slot."""
-        self.unsigned: set[int] = set()
-        """The slots of members whose signature was discarded."""
 
     def add(self, queued: QueuedPod, signature: Hashable) -> Int64Array:
         """Move a pod's state into the columns and return its slot, int64[1]."""
@@ -193,6 +194,7 @@ class Members(RowStore):
         for name in self._ATTRIBUTES:
             getattr(self, name)[slot] = getattr(queued, name)
         self.kind[slot] = self.kinds.number(signature, queued.plugins)
+        self.is_unsigned[slot] = False
         queued.place = Place.UNSCHEDULABLE
         return np.array([slot])
 
@@ -210,18 +212,30 @@ class Members(RowStore):
         queued = self.load(slot, cohort)
         queued.slot, queued.place = NO_SLOT, None
         del self.pods[slot]
-        self.unsigned.discard(slot)
         self.release(slot)
         return queued
 
     def unsign(self, slot: int) -> None:
         """Discard a member's signature, so that its next attempt is made individually."""
-        self.unsigned.add(slot)
+        self.is_unsigned[slot] = True
         self.kind[slot] = self.kinds.number(None, self.kinds.plugins[self.kind.item(slot)], slot)
 
-    def one_of_each_kind(self, slots: Int64Array) -> Iterator[tuple[int, PodView]]:
-        """Yield each kind among some members with one of its pods."""
-        kinds, example = self.kind[slots], self.kinds.example
-        example[kinds] = slots
-        for slot in slots[example[kinds] == slots].tolist():
-            yield self.kind.item(slot), self.pods[slot].pod
+    def are_all_helped(self, cohort: Cohort, interest: Interest) -> bool:
+        """Return whether an event helps every member of a cohort, whichever of its plugins have rejected that one."""
+        possible = [plugins for plugins in self.kinds.plugin_sets if plugins and plugins <= cohort.plugins]
+        return all(map(interest.helps_all, possible))
+
+    def helped(self, slots: Int64Array, interest: Interest, old: Any, new: Any) -> BoolArray:
+        """Return which members an event may help. Hints are asked about one pod of each kind."""
+        kinds = self.kinds
+        own = self.kind[slots]
+        answers = [_DEPENDS if answer is None else answer for answer in map(interest.helps_all, kinds.plugin_sets)]
+        known: Int64Array = np.array(answers)[kinds.plugin_set[own]]
+        asked = (known == _DEPENDS).nonzero()[0]
+        if len(asked):
+            kinds.example[own[asked]] = asked
+            examples = asked[kinds.example[own[asked]] == asked]
+            for kind, slot in zip(own[examples].tolist(), slots[examples].tolist(), strict=True):
+                kinds.helped[kind] = interest.helps(self.pods[slot].pod, kinds.plugins[kind], old, new)
+            known[asked] = kinds.helped[own[asked]]
+        return known > 0

@@ -291,11 +291,12 @@ class SchedulingQueue:
         old: Any = None,
         new: Any = None,
         check: PreCheck | None = None,
+        tried_after: int = -1,
     ) -> int:
         """Move the parked and gated pods that ``event`` may help to the active or back-off queue; return the count.
 
-        ``check(pod, new)`` preselects pods (upstream: preCheck). Costs nothing while no pod waits because of a
-        plugin this event interests.
+        ``check(pod, new)`` preselects pods (upstream: preCheck), among those ``tried_after`` a cycle. Costs nothing
+        while no pod waits because of a plugin this event interests.
         """
         self._move_cycle = self._cycle
         if self._missed is not None:
@@ -308,9 +309,10 @@ class SchedulingQueue:
             entries += self._gated.concerned_by(interest)
         for entry in entries:
             if isinstance(entry, Cohort):
-                moved += self._move_members(entry, interest, now, old, new, check)
+                moved += self._move_members(entry, interest, now, old, new, check, tried_after)
             elif (
                 (entry.place is not Place.GATED or entry.gate not in interest.ignoring)
+                and entry.cycle > tried_after
                 and (check is None or check(entry.pod, new))
                 and interest.helps(entry.pod, entry.plugins, old, new)
             ):
@@ -320,26 +322,22 @@ class SchedulingQueue:
         return moved
 
     def _move_members(
-        self, cohort: Cohort, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None
+        self, cohort: Cohort, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None, tried_after: int
     ) -> int:
-        members, kinds = self.members, self.members.kinds
-        answers = [plugins <= cohort.plugins and interest.helps_all(plugins) for plugins in kinds.plugin_sets]
-        if check is None and all(
-            answer or not (plugins and plugins <= cohort.plugins)
-            for plugins, answer in zip(kinds.plugin_sets, answers, strict=True)
-        ):
+        """Do :meth:`move` for the members of a cohort."""
+        members = self.members
+        if members.cycle.item(cohort.slots.item(-1)) <= tried_after:  # they are in the order of their failures
+            return 0
+        if check is None and tried_after < 0 and members.are_all_helped(cohort, interest):
             moving = cohort
             self._parked.remove(cohort)
         else:
-            own = members.kind[cohort.slots]
-            known = np.array([-1 if answer is None else answer for answer in answers])[kinds.plugin_set[own]]
-            if len(asked := (known < 0).nonzero()[0]):
-                for kind, pod in members.one_of_each_kind(cohort.slots[asked]):
-                    kinds.helped[kind] = interest.helps(pod, kinds.plugins[kind], old, new)
-                known[asked] = kinds.helped[own[asked]]
-            helped = known > 0
+            slots = cohort.slots
+            helped = members.helped(slots, interest, old, new)
+            if tried_after >= 0:
+                helped &= members.cycle[slots] > tried_after
             if check is not None:
-                helped[helped] = [check(members.pods[slot].pod, new) for slot in cohort.slots[helped].tolist()]
+                helped[helped] = [check(members.pods[slot].pod, new) for slot in slots[helped].tolist()]
             moving = cohort.select(helped)
             self._parked.keep(cohort, ~helped)
         count = moving.size
@@ -460,11 +458,14 @@ class SchedulingQueue:
     def _split_at_unsigned(self, entry: Entry) -> Sequence[Entry]:
         """Split a cohort around members that lost their signature, and with it the promise to pass PreEnqueue."""
         members = self.members
-        if isinstance(entry, QueuedPod) or not members.unsigned:
+        if isinstance(entry, QueuedPod):
+            return (entry,)
+        unsigned = members.is_unsigned[entry.slots].nonzero()[0]
+        if not len(unsigned):
             return (entry,)
         parts: list[Entry] = []
         start = 0
-        for position in np.flatnonzero(np.isin(entry.slots, list(members.unsigned))).tolist():
+        for position in unsigned.tolist():
             parts += entry.select(slice(start, position)), members.remove(entry.slots.item(position), entry)
             start = position + 1
         return [part for part in (*parts, entry.select(slice(start, None))) if part.size]

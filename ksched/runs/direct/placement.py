@@ -19,7 +19,7 @@ from ksched.cluster.priorities import BIND, SCHEDULE
 from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
-from ksched.framework import Decision, Framework, Outcome
+from ksched.framework import Cycle, Decision, Framework, Outcome, Status
 from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.decide.uncached import is_dormant
 from ksched.framework.plugin_record import PluginRecord
@@ -57,6 +57,8 @@ class Placement(Dispatcher):
     def __init__(self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, rows: RowOwner) -> None:
         self._kernel = kernel
         self._scheduler = scheduler
+        self._state = scheduler.state
+        self._loop = scheduler.loop
         self._recorder = recorder
         self._rows = rows
         self._table = scheduler.cache.table
@@ -70,8 +72,9 @@ class Placement(Dispatcher):
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
         order = first.at["queueSort"][0]
-        if Shortcut.QUEUE_BYPASS.is_on() and "retry_signature" in order.hooks and not first.order_changes:
-            scheduler.dispatcher = self
+        keys_follow_from_spec = "retry_signature" in order.hooks and not order.order_changes
+        if Shortcut.QUEUE_BYPASS.is_on() and keys_follow_from_spec:
+            scheduler.state.dispatcher = self
             first.pods.before_listing = self.enqueue
 
     def bypass(self, pods: Sequence[Any]) -> bool:
@@ -103,7 +106,7 @@ class Placement(Dispatcher):
             self._has_enqueued = True
             while self._new:
                 self._scheduler.queue.add(self._new.popleft(), self._kernel.now)
-            self._scheduler.wake()
+            self._loop.wake()
 
     def _route(self, pod: PodView) -> _Route | None:
         if pod.info in self._routes:
@@ -120,7 +123,7 @@ class Placement(Dispatcher):
 
     def _is_undisturbed(self) -> bool:
         """Return whether no scheduling cycle or binding of another pod is due at this instant."""
-        return self._scheduler.is_idle and self._kernel.comes_next(BIND)
+        return self._loop.is_idle and self._kernel.comes_next(BIND)
 
     def _place_or_enqueue(self) -> None:
         self._is_due = False
@@ -197,7 +200,7 @@ class Placement(Dispatcher):
         may_follow = True
         for _ in pods:
             pod = self._new.popleft()
-            row = None if choice is None else choice.row(pod, self._scheduler.first_cycle)
+            row = None if choice is None else choice.row(pod, self._first_cycle)
             if row is None or needs_decision:
                 may_follow = self._decide(pod, route, row, placed)
             else:
@@ -233,12 +236,11 @@ class Placement(Dispatcher):
 
         Return whether other pods may follow without the queue.
         """
-        scheduler = self._scheduler
         table = self._table
         framework = route.framework
         cycle = None
         if row is None or route.reserves:
-            cycle = scheduler.first_cycle(framework, pod)
+            cycle = self._first_cycle(framework, pod)
 
         if row is not None:
             attempt = pod.earlier_attempts + 1
@@ -248,7 +250,7 @@ class Placement(Dispatcher):
             assert cycle is not None
             if pod.gang is not None:
                 cycle.others = None  # so that the gang's plugin takes it for a query
-            decision = framework.schedule(pod, cycle, top=scheduler.candidates)
+            decision = framework.schedule(pod, cycle, top=self._state.candidates)
 
         node = decision.node
         devices = None
@@ -257,9 +259,7 @@ class Placement(Dispatcher):
             if node is not None and route.reserves:
                 refusal = framework.reserve(cycle, pod, node)
             if node is None or refusal is not None:
-                # In the full model, the other new pods are already in the queue when this one fails.
-                self.enqueue()
-                scheduler.fail_first(Considered(framework, cycle, decision), refusal)
+                self._fail(Considered(framework, cycle, decision), refusal)
                 return False
             devices = cycle.devices
 
@@ -267,9 +267,22 @@ class Placement(Dispatcher):
         table.add_pod(pod, node, devices)
         annotations = {GPU_INDEX_ANNOTATION: format_indices(devices)} if devices else _NO_ANNOTATIONS
         placed.append((pod, node, annotations))
-        for observe in scheduler.on_decision:
-            observe(decision)
-        return cycle is None or (scheduler.is_idle and self._kernel.comes_next(SCHEDULE))
+        self._state.publish(decision)
+        return cycle is None or (self._loop.is_idle and self._kernel.comes_next(SCHEDULE))
+
+    def _first_cycle(self, framework: Framework, pod: PodView) -> Cycle:
+        cycle = framework.new_cycle(pod, now=self._kernel.now, attempt=pod.earlier_attempts + 1)
+        cycle.others = self._scheduler.cycles.others
+        return cycle
+
+    def _fail(self, considered: Considered, refusal: Status | None) -> None:
+        """Hand the scheduler an attempt in which the pod found no node, or Reserve returned a ``refusal``."""
+        # In the full model, the other new pods are already in the queue when this one fails.
+        self.enqueue()
+        self._loop.adopt_cycle()
+        queued = self._state.queue.begin_first(considered.decision.pod, self._kernel.now)
+        self._scheduler.conclude(queued, considered, refusal)
+        self._loop.wake()
 
 
 def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodView) -> _Route | None:

@@ -48,7 +48,7 @@ class DecisionObserver:
         self._attempts: Counter[str] = Counter()
         self._kernel = cluster.kernel
         self._scheduler: Scheduler = cluster.scheduler
-        self._scheduler.dispatcher = Passive()
+        self._scheduler.state.dispatcher = Passive()
         self._checked: tuple[int, Backlog] | None = None
         cluster.pod_observers.added.append(self._changed)
         cluster.pod_observers.changed.append(self._changed)
@@ -84,7 +84,7 @@ class DecisionObserver:
         if before is not None and (spec.node_name or _failure(pod) not in (None, _failure(before))):
             self._attempts[uid] += 1
             decision = self._decision(pod, self._attempts[uid])
-            self._scheduler.cycle_began = self._kernel.now
+            self._scheduler.loop.cycle_began = self._kernel.now
             for listener in self._scheduler.on_decision:
                 listener(decision)
 

@@ -100,7 +100,7 @@ def one_short(spec=None, **args):
 def test_a_gang_within_the_reject_percentage_holds_its_nodes_until_its_timeout(spec, held_s):
     cluster = one_short(spec, podGroupRejectPercentage=34, permitWaitingTimeSeconds=30)
     cluster.run((held_s - 1) * SECOND)
-    assert len(list(cluster.scheduler.held_by_permit())) == 2
+    assert len(list(cluster.scheduler.waiting_pods())) == 2
     cluster.run(held_s * SECOND)
     assert f"timeout after waiting {held_s}s" in messages(cluster)
 
@@ -108,7 +108,7 @@ def test_a_gang_within_the_reject_percentage_holds_its_nodes_until_its_timeout(s
 def test_a_gang_beyond_the_reject_percentage_releases_its_nodes_at_once():
     cluster = one_short(podGroupRejectPercentage=33)
     cluster.run(SECOND // 2)
-    assert not list(cluster.scheduler.held_by_permit())
+    assert not list(cluster.scheduler.waiting_pods())
 
 
 def test_a_gang_that_failed_backs_off():
