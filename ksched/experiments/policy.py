@@ -201,7 +201,10 @@ def _short_form(fragment: PolicyFragment, base: Path, where: str) -> dict[str, A
     plugins: dict[str, Any] = {"multiPoint": {"enabled": [{"name": name} for name in named]}}
     records = {name: registry.find(name, base=base, where=where).record for name in named}
     for name in fragment.filter or ():
-        if name not in (*(score or ()), *listed) and set(registry.points_of(records[name].cls)) <= {"preScore", "score"}:
+        if name not in (*(score or ()), *listed) and set(registry.points_of(records[name].cls)) <= {
+            "preScore",
+            "score",
+        }:
             text = f"{where}: {name} only implements Score, which is ignored under 'filter'"
             warnings.warn(f"{text}: write score: {{{name}: 1}}", stacklevel=2)
     sorting = [name for name, record in records.items() if record.implements("queueSort")]

@@ -118,6 +118,7 @@ class Capacity:
         self._apart_by_spec: Memo[SpecInfo, int] = Memo()
         self.apart: set[int] = set()
         """The shapes of jobs that need a node for each pod."""
+        self._places_needed: Memo[tuple[int, ...], list[tuple[int, int]]] = Memo()
         self._numbers: dict[Hashable, int] = {}
         self._constraints: list[_Constraints] = []
         self._eligible: dict[_Constraints, tuple[int, int, BoolArray]] = {}
@@ -348,6 +349,30 @@ class Capacity:
                 break
             rows.append(rows_by_shape[shape].pop())
         return rows
+
+    def places_needed(self, shapes: list[int]) -> list[tuple[int, int]]:
+        """List shapes with the number of such pods that must fit, or :meth:`fit` cannot place all of ``shapes``.
+
+        The place of a pod could also hold a smaller one. Nothing is listed if pods share GPUs, since :meth:`fit` then
+        goes by the totals of vacated nodes, and counts go by their devices.
+        """
+        if self.shares_gpus:
+            return []
+        key = tuple(shapes)
+        needed = self._places_needed.get(key)
+        if needed is None:
+            counts = Counter(shapes)
+            needed = self._places_needed[key] = [
+                (shape, sum(count for other, count in counts.items() if self._fits_in_place_of(shape, other)))
+                for shape in counts
+            ]
+        return needed
+
+    def _fits_in_place_of(self, shape: int, other: int) -> bool:
+        if shape == other:
+            return True
+        has_same_nodes = self._constraints[shape] == self._constraints[other] and shape not in self.apart
+        return has_same_nodes and bool((self.requests[shape] <= self.requests[other]).all())
 
     def shortage(
         self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, labels: Labels = ()

@@ -234,6 +234,8 @@ class Room:
     def fit(self, shapes: list[int], least: int, limits: Int64Array | None = None) -> list[int]:
         """Return :meth:`Capacity.fit`, or possibly no nodes if fewer than ``least`` pods fit."""
         if not shapes or shapes.count(shapes[0]) != len(shapes):
+            if any(self.total(shape) < places for shape, places in self._capacity.places_needed(shapes[:least])):
+                return []
             return self._capacity.fit(shapes, self.free(), limits, self.vacated_mask())
         if self.total(shapes[0]) < least:
             return []

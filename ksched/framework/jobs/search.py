@@ -37,7 +37,7 @@ class NodeSearch(NamedTuple):
             total = int(room.counts(shapes[0]).clip(0, limits.clip(0)).sum())
         if total >= least:
             return room.fit(shapes, least, limits), []
-        evicted = _choose_victims(victims, least, self._running_count(total, limits))
+        evicted = _choose_victims(victims, least, self._running_count(shapes[0], total, limits))
         if not evicted:
             return [], []
         for _, pods in evicted:
@@ -52,12 +52,21 @@ class NodeSearch(NamedTuple):
     ) -> tuple[list[int], list[Victim]]:
         capacity, room, shapes, least, chosen_fit = self
         free = room.free()
-        left = room.free()
+        left = free.copy()
         vacated = room.vacated_mask()
         fit_pods = chosen_fit or capacity.fit
+        # Fitting is slow, and counts rule out most sets of victims. A topology policy has rules of its own.
+        needed = [] if chosen_fit else capacity.places_needed(shapes[:least])
+        counts = [(self._running_count(shape, room.total(shape), None), places) for shape, places in needed]
+        unapplied: list[tuple[Placement, int]] = []
 
         def fit(pods: Placement, sign: int = 1) -> list[int]:
-            capacity.add(left, pods, sign)
+            unapplied.append((pods, sign))
+            have_places = [release(pods, sign) >= places for release, places in counts]
+            if not all(have_places):
+                return []
+            while unapplied:
+                capacity.add(left, *unapplied.pop())
             changed = vacated | (left[0] > free[0])  # the first resource counts pods
             return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
 
@@ -69,11 +78,11 @@ class NodeSearch(NamedTuple):
             return [], []
         return fit(NOWHERE), evicted
 
-    def _running_count(self, total: int, limits: Int64Array | None) -> _Release:
+    def _running_count(self, shape: int, total: int, limits: Int64Array | None) -> _Release:
         """Keep the ``total`` that fit as a cumulative sum, so that a victim costs only as much as it has pods."""
         states = self.room.states
         steps_of = self.room.steps_of
-        count = self.room.counter(self.shapes[0])
+        count = self.room.counter(shape)
         freed: dict[int, int] = {}
 
         def release(pods: Placement, sign: int) -> int:
