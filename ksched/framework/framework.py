@@ -19,8 +19,7 @@ from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
-from ksched.framework.decide.cached import Algorithm, CachedEvaluation, is_cached
-from ksched.framework.decide.direct import DirectChoice
+from ksched.framework.decide.cached import Algorithm, CachedEvaluation
 from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
@@ -40,6 +39,7 @@ from ksched.framework.preempt.what_if import NominatedPass, WhatIf, nominated_ev
 from ksched.framework.protocols import PostFilterResult
 from ksched.framework.queue_view import OtherPodsView
 from ksched.framework.served_resources import ServedResources
+from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.objects import Node
 from ksched.objects.machinery.meta import condition_of
@@ -104,7 +104,7 @@ class Framework(BindingCycle):
         """Whether a decision that finds a node also has its score, the number of feasible nodes and the rejections."""
         self.searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
         """Whether the plugins alone choose among all nodes: there is no batch, extender or sample."""
-        self._check: NodeLocalCheck | None = None
+        self.node_local_check: NodeLocalCheck | None = None
         self._enqueuing: PluginsBySpec = Memo()
         sorter = self.at["queueSort"][0]
         self.queue_sort_key: Callable[[PodView, int], Any] = partial(sorter.call, "queue_sort_key")
@@ -115,11 +115,12 @@ class Framework(BindingCycle):
         """Whether keys change while pods wait."""
 
     def _start_cache(self) -> None:
-        self._cache = cache = SignatureCache(self.deciding) if is_cached(self.algorithm) else None
-        self.evaluation: Callable[[PodView, Cycle], Evaluation] = (
-            partial(PlainEvaluation, self.deciding) if cache is None else partial(CachedEvaluation, cache)
-        )
+        self.signature_cache: SignatureCache | None = None
+        self.evaluation: Callable[[PodView, Cycle], Evaluation] = partial(PlainEvaluation, self.deciding)
         """``evaluation(pod, cycle)`` starts filtering and scoring for a pod, by the chosen algorithm."""
+        if self.algorithm is not Algorithm.PLAIN and Shortcut.SIGNATURE_CACHE.is_on():
+            self.signature_cache = SignatureCache(self.deciding)
+            self.evaluation = partial(CachedEvaluation, self.signature_cache)
 
     def _deciding_plugins(self) -> DecidingPlugins:
         scores = [(self.records[enabled.plugin.name], enabled.weight) for enabled in self.profile.points["score"]]
@@ -140,7 +141,7 @@ class Framework(BindingCycle):
     def verify_node_local(self) -> None:
         """Let :meth:`schedule` test the declarations of the user's plugins now and then, and raise NotNodeLocal."""
         check = NodeLocalCheck(self.deciding)
-        self._check = check if check.suspects else None
+        self.node_local_check = check if check.suspects else None
 
     # -- scheduling cycle -----------------------------------------------------------------------------------
 
@@ -215,8 +216,8 @@ class Framework(BindingCycle):
             scored = self._score(evaluation, filtered)
             self._choose(decision, scored, evaluation.cycle, top)
         self._record_search(decision, evaluation, filtered, nominated)
-        if self._check is not None:
-            self._check.after_decision(evaluation, filtered)
+        if self.node_local_check is not None:
+            self.node_local_check.after_decision(evaluation, filtered)
 
     def _decide_from_totals(self, decision: Decision, evaluation: Evaluation, top: int) -> bool:
         """Shortcut: do what :meth:`_filter_and_score` would from cached totals, and return whether there were any."""
@@ -224,13 +225,13 @@ class Framework(BindingCycle):
         # The totals know neither nominated pods nor a search of only some nodes.
         if not self.searches_all or pod.nominated_node or evaluation.outcome.narrowing or self.nominator.concerns(pod):
             return False
-        if self._check is not None and self._check.is_due:
+        if self.node_local_check is not None and self.node_local_check.is_due:
             return False
         result = evaluation.search(needs_scores=self.explains)
         if result is None:
             return False
-        if self._check is not None:
-            self._check.count_unchecked()
+        if self.node_local_check is not None:
+            self.node_local_check.count_unchecked()
         first, scored, tied = result
         decision.evaluated = decision.nodes
         if scored is None:
@@ -242,12 +243,6 @@ class Framework(BindingCycle):
             decision.tally = Tally(self.verdicts, counts)
         self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
         return True
-
-    def direct_choice(self) -> DirectChoice | None:
-        """Return a quicker way to choose nodes for the present cache, if the profile searches all nodes."""
-        if self._cache is None or not self.searches_all:
-            return None
-        return DirectChoice(self, self._cache, self._check)
 
     def rejection(self, pod: PodView, cycle: Cycle, *, without: frozenset[str] = frozenset()) -> Decision | None:
         """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored.

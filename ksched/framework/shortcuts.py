@@ -20,7 +20,6 @@ class Shortcut(Enum):
     DIRECT_PATH = "direct-path"
     QUEUE_BYPASS = "queue-bypass"
     SIGNATURE_CACHE = "signature-cache"
-    STATE_TOTALS = "state-totals"
     BULK_RETRIES = "bulk-retries"
     SHORTAGES = "shortages"
     OMITTED_WRITES = "omitted-writes"

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ksched.framework import Framework
-from ksched.framework.decide.cached import is_cached
+from ksched.framework.decide.cached import Algorithm
 from ksched.framework.protocols import POINTS
+from ksched.framework.shortcuts import disabled_shortcuts
 from ksched.framework.signing import RETRY_POINTS, RetrySigner, blocks_bulk_retries
 from ksched.runs.builder import AssembledCluster
 
@@ -20,7 +21,8 @@ _DECLARE = "`ksched plugins check` says what to declare"
 def slowness_warnings(cluster: AssembledCluster, pods: int, observer: str | None) -> tuple[str, ...]:
     """Return at most one warning for a finished run. ``observer`` is why messages were refreshed, if they were."""
     retries = sum(scheduler.state.progress.single_retries for scheduler in cluster.schedulers)
-    if retries < max(MANY_RETRIES, _RETRIES_PER_POD * pods) or not is_cached(cluster.scheduler.config.algorithm):
+    is_slow_on_purpose = disabled_shortcuts() or cluster.scheduler.config.algorithm is Algorithm.PLAIN
+    if is_slow_on_purpose or retries < max(MANY_RETRIES, _RETRIES_PER_POD * pods):
         return ()
     cause = next(_causes(list(cluster.scheduler.frameworks.values()), observer), None)
     return () if cause is None else (f"the run was slow, as waiting pods were retried one by one: {cause}",)

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from ksched.framework.decide.direct import DirectChoice
+from ksched.runs.direct.bypass.choice import DirectChoice
 
 from .features import draw_features, draw_scenario
 from .runner import check

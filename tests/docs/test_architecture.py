@@ -38,7 +38,7 @@ def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> 
     spec = make_plan(load_experiment(ROOT / "experiments" / "quickstart" / "experiment.yaml")).selected[0]
     calls: Counter[str] = Counter()
     ahead = list(route)
-    pods = dict.fromkeys(("Placement.bypass", "Rows.start", "Rows._exit"), 0)
+    pods = dict.fromkeys(("QueueBypass.bypass", "Rows.start", "Rows._exit"), 0)
 
     def count(frame, event, argument):
         if event == "call" and (name := frame.f_code.co_qualname) in route:

@@ -19,7 +19,7 @@ from ksched.cluster.scheduler.shortages import Shortages
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.common.row_store import RowStore
 from ksched.framework import Cycle, Decision, Outcome, PostFilterResult, QueuedPod
-from ksched.framework.queue.entries import NO_SLOT, Cohort
+from ksched.framework.queue.entries import NO_SLOT, Bundle
 from ksched.framework.signing import RetrySigner
 from ksched.objects import Pod
 from ksched.objects.machinery.meta import condition_of
@@ -200,7 +200,7 @@ class BulkRetries(Retries):
         return self._signers[pod.scheduler_name].sign(cycle, pod) if is_repeatable else None
 
     def requeued(self, queued: QueuedPod) -> None:
-        """Complete the columns of a pod that has joined a cohort."""
+        """Complete the columns of a pod that has joined a bundle."""
         if queued.slot == NO_SLOT:
             return
         pod = queued.pod
@@ -236,24 +236,24 @@ class BulkRetries(Retries):
         """Fail the pods at the head of the queue, up to the first that needs an individual attempt."""
         if not (self._members.pods and self._kernel.comes_next(SCHEDULE)):  # another event would come between two pods
             return
-        while cohorts := self._queue.next_cohorts(self._kernel.now, _BATCH):
-            if self._sink.attempts + sum([cohort.size for cohort in cohorts]) > self.until:
-                del cohorts[1:]
-                if self._sink.attempts + cohorts[0].size > self.until:
+        while bundles := self._queue.next_bundles(self._kernel.now, _BATCH):
+            if self._sink.attempts + sum([bundle.size for bundle in bundles]) > self.until:
+                del bundles[1:]
+                if self._sink.attempts + bundles[0].size > self.until:
                     return
-            slots = cohorts[0].slots
-            if len(cohorts) > 1:
-                slots = np.concatenate([cohort.slots for cohort in cohorts])
+            slots = bundles[0].slots
+            if len(bundles) > 1:
+                slots = np.concatenate([bundle.slots for bundle in bundles])
             slots = slots[:_BATCH]
-            if self._fail(cohorts, slots) < len(slots):
+            if self._fail(bundles, slots) < len(slots):
                 return
 
-    def _fail(self, cohorts: list[Cohort], slots: Int64Array) -> int:
+    def _fail(self, bundles: list[Bundle], slots: Int64Array) -> int:
         """Fail and count the leading pods whose shortage persists, or that a probe of their signature rules out."""
         members = self._members
         known = self._known
         kinds = members.kind[slots]
-        plugins = frozenset[str]().union(*[cohort.plugins for cohort in cohorts])  # none for pod groups
+        plugins = frozenset[str]().union(*[bundle.plugins for bundle in bundles])  # none for pod groups
         persists = self._shortages.persisting(kinds, members.kinds.rows)
         # Read them first: a probe that adds a kind may reset the shortages.
         fingerprints = self._shortages.fingerprints(kinds) if self._needs_counts else None
@@ -279,7 +279,7 @@ class BulkRetries(Retries):
             members.kind[slots[probed]] = known.kind[rows]
             if plugins:
                 plugins = known.plugins if len(rows) == count else known.plugins | plugins
-        self._queue.fail_next(cohorts, failed, self._kernel.now, plugins)
+        self._queue.fail_next(bundles, failed, self._kernel.now, plugins)
         contended = self._state.is_contended(members.pods[slots.item(0)].pod)
         self._state.progress.record_failures(members, failed, contended=contended)
         if records is not None:

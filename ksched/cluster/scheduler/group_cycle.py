@@ -18,7 +18,7 @@ from ksched.cluster.scheduler.schedule_one import SchedulingCycles
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, Framework, Outcome, PostFilterResult, QueuedPod, Rejection, Status
 from ksched.framework.binding_cycle import failure
-from ksched.framework.placements import Placements
+from ksched.framework.group_placement import GroupPlacementPlugins
 from ksched.framework.pod_groups import (
     PLACEMENT,
     GroupName,
@@ -77,7 +77,7 @@ class GroupCycles:
         self._failures = failures
         self._groups = groups
         self._condition = state.features.texts.pod_group_scheduled
-        self._placements = {name: Placements(f.profile, f.records) for name, f in state.frameworks.items()}
+        self._placements = {name: GroupPlacementPlugins(f.profile, f.records) for name, f in state.frameworks.items()}
         self._feasibility_plugins = {
             name: framework.with_hook("placement_feasible") for name, framework in state.frameworks.items()
         }

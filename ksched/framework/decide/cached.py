@@ -29,7 +29,6 @@ from ksched.framework.decide.totals import StateTotals
 from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
@@ -42,11 +41,6 @@ class Algorithm(Enum):
     """Per-node results are cached until the node changes."""
     PLAIN = "plain"
     """The slow reference implementation, which recomputes everything for every pod."""
-
-
-def is_cached(algorithm: Algorithm) -> bool:
-    """Return whether results are to be cached; the environment variable overrides ``algorithm``."""
-    return algorithm is not Algorithm.PLAIN and Shortcut.SIGNATURE_CACHE.is_on()
 
 
 class CachedEvaluation(PlainEvaluation):
@@ -187,7 +181,7 @@ class CachedEvaluation(PlainEvaluation):
         scored = entry.score(feasible)
         # A signature that is seen once between two changes of the nodes would not repay the effort.
         version = entry.table.logs[NODE].position
-        needs_totals = self._cache.keeps_totals and entry.totals is None and entry.nodes_version == version
+        needs_totals = entry.totals is None and entry.nodes_version == version
         entry.nodes_version = version
         if needs_totals and feasible is entry.feasible and StateTotals.suit(entry):
             entry.totals = StateTotals(entry, scored, self.plugins.verdicts)

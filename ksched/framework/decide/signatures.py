@@ -18,7 +18,6 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.totals import NoLongerValid
 from ksched.framework.plugin_record import PluginRecord
-from ksched.framework.shortcuts import Shortcut
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
 from ksched.tables.changes import Rows
@@ -35,7 +34,6 @@ class SignatureCache:
 
     def __init__(self, plugins: DecidingPlugins) -> None:
         self.plugins = plugins
-        self.keeps_totals = Shortcut.STATE_TOTALS.is_on()
         self.labels_read = LabelsRead()
         self.entries: OrderedDict[Hashable, SignatureEntry] = OrderedDict()
         self.columns: OrderedDict[Hashable, CachedColumn] = OrderedDict()

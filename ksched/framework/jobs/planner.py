@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.group_placement import GroupPlacementPlugins
 from ksched.framework.jobs.capacity import Capacity, count_on_devices
 from ksched.framework.jobs.confirmed_starts import ConfirmedStarts
 from ksched.framework.jobs.fitting import NO_CAPACITY
@@ -18,7 +19,6 @@ from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.mistakes import wrong_answer
-from ksched.framework.placements import Placements
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.plugin_values import PluginValues
 from ksched.framework.pod_groups import GroupName, PodGroupInfo
@@ -78,7 +78,9 @@ class Planner:
         """Whether a pod without a controller is submitted again after a policy has stopped it."""
         self.warnings: dict[str, None] = {}
         self._framework = framework
-        self._placements = Placements(framework.profile, framework.records) if points["placementGenerate"] else None
+        self._placements = (
+            GroupPlacementPlugins(framework.profile, framework.records) if points["placementGenerate"] else None
+        )
         self._topology = next((policy for policy in policies if policy.job_stage == "topology"), None)
         self.has_domains = self._placements is not None or self._topology is not None
         self._now = 0

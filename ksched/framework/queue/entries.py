@@ -1,4 +1,4 @@
-"""The entries of the scheduling queue: single pods, and cohorts of pods that are stored as columns."""
+"""The entries of the scheduling queue: single pods, and bundles of pods that are stored as columns."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Place(Enum):
 class QueuedPod:
     """A pod in the queue: ``attempts`` made so far, ``queued_at`` of the last time it was added (ns).
 
-    ``plugins`` rejected it last time. The other attributes are internal to the scheduler. While the pod is in a cohort,
+    ``plugins`` rejected it last time. The other attributes are internal to the scheduler. While the pod is in a bundle,
     they are current only when the queue has just returned this object.
     """
 
@@ -52,7 +52,7 @@ class QueuedPod:
     place: Place | None = None
     entry: HeapItem | None = None
     slot = NO_SLOT
-    """Its row in :class:`Members` while it is in a cohort."""
+    """Its row in :class:`Members` while it is in a bundle."""
     cycle = 0
     """The number of the scheduling cycle that popped it."""
     changed = False
@@ -83,7 +83,7 @@ class QueuedPod:
         return self.place is not None and self.place is not Place.IN_FLIGHT
 
 
-class Cohort:
+class Bundle:
     """Pods that failed one after the other at one instant and have the same sort key.
 
     They would be neighbours in every sub-queue, so one entry stands for all without changing the order. ``plugins``
@@ -113,12 +113,12 @@ class Cohort:
         self._parts = [self.slots[members]]
         self.size = len(self._parts[0])
 
-    def select(self, members: BoolArray | slice) -> Cohort:
-        """Return the selected members as a cohort that is in no sub-queue."""
-        return Cohort(self.slots[members], self.queued_at, self.sort_key, self.plugins)
+    def select(self, members: BoolArray | slice) -> Bundle:
+        """Return the selected members as a bundle that is in no sub-queue."""
+        return Bundle(self.slots[members], self.queued_at, self.sort_key, self.plugins)
 
-    def absorb(self, other: Cohort) -> bool:
-        """Append the members of ``other`` if both can be one cohort, and return whether they can."""
+    def absorb(self, other: Bundle) -> bool:
+        """Append the members of ``other`` if both can be one bundle, and return whether they can."""
         if (self.queued_at, self.sort_key, not self.plugins) != (other.queued_at, other.sort_key, not other.plugins):
             return False
         self._parts += other._parts
@@ -127,7 +127,7 @@ class Cohort:
         return True
 
 
-Entry = QueuedPod | Cohort
+Entry = QueuedPod | Bundle
 HeapItem = tuple[Any, int, Entry]
 """(key, sequence number, entry): no two sequence numbers in a heap are equal."""
 
@@ -163,7 +163,7 @@ class Kinds(RowStore):
 
 
 class Members(RowStore):
-    """The pods of all cohorts. A column replaces the :class:`QueuedPod` attribute of the same name."""
+    """The pods of all bundles. A column replaces the :class:`QueuedPod` attribute of the same name."""
 
     attempts: Int64Array
     rejections: Int64Array
@@ -198,18 +198,18 @@ class Members(RowStore):
         queued.place = Place.UNSCHEDULABLE
         return np.array([slot])
 
-    def load(self, slot: int, cohort: Cohort) -> QueuedPod:
+    def load(self, slot: int, bundle: Bundle) -> QueuedPod:
         """Bring the object of a member up to date."""
         queued = self.pods[slot]
         for name in self._ATTRIBUTES:
             setattr(queued, name, getattr(self, name).item(slot))
         queued.plugins = self.kinds.plugins[self.kind.item(slot)]
-        queued.place, queued.queued_at = cohort.place, cohort.queued_at
+        queued.place, queued.queued_at = bundle.place, bundle.queued_at
         return queued
 
-    def remove(self, slot: int, cohort: Cohort) -> QueuedPod:
-        """Make a member of ``cohort`` a single pod that is in no sub-queue. The caller drops it from the cohort."""
-        queued = self.load(slot, cohort)
+    def remove(self, slot: int, bundle: Bundle) -> QueuedPod:
+        """Make a member of ``bundle`` a single pod that is in no sub-queue. The caller drops it from the bundle."""
+        queued = self.load(slot, bundle)
         queued.slot, queued.place = NO_SLOT, None
         del self.pods[slot]
         self.release(slot)
@@ -220,9 +220,9 @@ class Members(RowStore):
         self.is_unsigned[slot] = True
         self.kind[slot] = self.kinds.number(None, self.kinds.plugins[self.kind.item(slot)], slot)
 
-    def are_all_helped(self, cohort: Cohort, interest: Interest) -> bool:
-        """Return whether an event helps every member of a cohort, whichever of its plugins have rejected that one."""
-        possible = [plugins for plugins in self.kinds.plugin_sets if plugins and plugins <= cohort.plugins]
+    def are_all_helped(self, bundle: Bundle, interest: Interest) -> bool:
+        """Return whether an event helps every member of a bundle, whichever of its plugins have rejected that one."""
+        possible = [plugins for plugins in self.kinds.plugin_sets if plugins and plugins <= bundle.plugins]
         return all(map(interest.helps_all, possible))
 
     def helped(self, slots: Int64Array, interest: Interest, old: Any, new: Any) -> BoolArray:

@@ -4,7 +4,7 @@ Three sub-queues: the active queue (ordered by the QueueSort plugin), the back-o
 back-off has not expired) and the unschedulable pool (pods that wait for an event that may help them). Time is an
 argument, in ns; :meth:`next_wakeup` returns when the next pod moves by time alone, so that no polling is needed.
 
-Pods that keep failing move between the sub-queues in cohorts, so Python calls grow with signatures, not with pods.
+Pods that keep failing move between the sub-queues in bundles, so Python calls grow with signatures, not with pods.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.events import ClusterEvent, EventToRegister
-from ksched.framework.queue.entries import NO_SLOT, Cohort, Entry, Members, Place, QueuedPod
+from ksched.framework.queue.entries import NO_SLOT, Bundle, Entry, Members, Place, QueuedPod
 from ksched.framework.queue.requeueing import (
     Change,
     Interest,
@@ -156,7 +156,7 @@ class SchedulingQueue:
         is a pod that changed during its attempt, or missed a relevant event while in flight.
 
         ``retry_at`` is a time (ns) at which it is tried again if it still waits then. With a retry ``signature``
-        it may join a cohort.
+        it may join a bundle.
         """
         uid = queued.pod.uid
         known = self._pods.get(uid)
@@ -178,44 +178,44 @@ class SchedulingQueue:
         elif signature is None:
             self._wait(queued, now)
         else:
-            self._wait(Cohort(self.members.add(queued, signature), now, self._key_of(queued), plugins), now)
+            self._wait(Bundle(self.members.add(queued, signature), now, self._key_of(queued), plugins), now)
         if retry_at is not None:
             heappush(self._timed_retries, (retry_at, queued.cycle, queued))
         if self._missed is not None:
             self._missed.end(uid)
 
-    def next_cohorts(self, now: int, most: int) -> list[Cohort]:
-        """List the cohorts that :meth:`pop` would take the next pods from, as far as they can fail as one.
+    def next_bundles(self, now: int, most: int) -> list[Bundle]:
+        """List the bundles that :meth:`pop` would take the next pods from, as far as they can fail as one.
 
         The list ends once they have about ``most`` members.
         """
-        cohorts = self._active.leading_cohorts(most) if self._active.cohorts else []
-        size = sum([cohort.size for cohort in cohorts])
-        if self._options.pop_from_backoff and size == self._active.size and self._backoff.cohorts:
-            cohorts += self._backoff.leading_cohorts(most - size)
-        if len(cohorts) > 1:
-            key = self._key_after_failure(cohorts[0], now)
-            for count, cohort in enumerate(cohorts):
-                if not cohort.plugins or (count and self._key_after_failure(cohort, now) != key):
-                    return cohorts[: max(count, 1)]
-        return cohorts
+        bundles = self._active.leading_bundles(most) if self._active.bundles else []
+        size = sum([bundle.size for bundle in bundles])
+        if self._options.pop_from_backoff and size == self._active.size and self._backoff.bundles:
+            bundles += self._backoff.leading_bundles(most - size)
+        if len(bundles) > 1:
+            key = self._key_after_failure(bundles[0], now)
+            for count, bundle in enumerate(bundles):
+                if not bundle.plugins or (count and self._key_after_failure(bundle, now) != key):
+                    return bundles[: max(count, 1)]
+        return bundles
 
-    def _key_after_failure(self, cohort: Cohort, now: int) -> Any:
-        return self._sort_key(self.members.pods[cohort.slots.item(0)].pod, now)
+    def _key_after_failure(self, bundle: Bundle, now: int) -> Any:
+        return self._sort_key(self.members.pods[bundle.slots.item(0)].pod, now)
 
-    def fail_next(self, cohorts: Sequence[Cohort], slots: Int64Array, now: int, plugins: frozenset[str]) -> None:
-        """Pop and requeue ``slots``, the first members of the :meth:`next_cohorts`."""
-        left, members, key = len(slots), self.members, self._key_after_failure(cohorts[0], now)
-        for cohort in cohorts:
-            if left < cohort.size:
-                self._sub_queue(cohort).keep(cohort, slice(left, None))
+    def fail_next(self, bundles: Sequence[Bundle], slots: Int64Array, now: int, plugins: frozenset[str]) -> None:
+        """Pop and requeue ``slots``, the first members of the :meth:`next_bundles`."""
+        left, members, key = len(slots), self.members, self._key_after_failure(bundles[0], now)
+        for bundle in bundles:
+            if left < bundle.size:
+                self._sub_queue(bundle).keep(bundle, slice(left, None))
                 break
-            left -= cohort.size
-            self._sub_queue(cohort).remove(cohort)
+            left -= bundle.size
+            self._sub_queue(bundle).remove(bundle)
         members.attempts[slots] += 1
         (members.rejections if plugins else members.errors)[slots] += 1
         members.cycle[slots] = self._cycle = self._cycle + 1  # compared only with the cycles of single pods
-        self._wait(Cohort(slots, now, key, plugins), now)
+        self._wait(Bundle(slots, now, key, plugins), now)
 
     def _wait(self, entry: Entry, now: int) -> None:
         """Let rejected pods wait for an event, and others for the end of their back-off."""
@@ -308,7 +308,7 @@ class SchedulingQueue:
         if self._gated.size:
             entries += self._gated.concerned_by(interest)
         for entry in entries:
-            if isinstance(entry, Cohort):
+            if isinstance(entry, Bundle):
                 moved += self._move_members(entry, interest, now, old, new, check, tried_after)
             elif (
                 (entry.place is not Place.GATED or entry.gate not in interest.ignoring)
@@ -322,24 +322,24 @@ class SchedulingQueue:
         return moved
 
     def _move_members(
-        self, cohort: Cohort, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None, tried_after: int
+        self, bundle: Bundle, interest: Interest, now: int, old: Any, new: Any, check: PreCheck | None, tried_after: int
     ) -> int:
-        """Do :meth:`move` for the members of a cohort."""
+        """Do :meth:`move` for the members of a bundle."""
         members = self.members
-        if members.cycle.item(cohort.slots.item(-1)) <= tried_after:  # they are in the order of their failures
+        if members.cycle.item(bundle.slots.item(-1)) <= tried_after:  # they are in the order of their failures
             return 0
-        if check is None and tried_after < 0 and members.are_all_helped(cohort, interest):
-            moving = cohort
-            self._parked.remove(cohort)
+        if check is None and tried_after < 0 and members.are_all_helped(bundle, interest):
+            moving = bundle
+            self._parked.remove(bundle)
         else:
-            slots = cohort.slots
+            slots = bundle.slots
             helped = members.helped(slots, interest, old, new)
             if tried_after >= 0:
                 helped &= members.cycle[slots] > tried_after
             if check is not None:
                 helped[helped] = [check(members.pods[slot].pod, new) for slot in slots[helped].tolist()]
-            moving = cohort.select(helped)
-            self._parked.keep(cohort, ~helped)
+            moving = bundle.select(helped)
+            self._parked.keep(bundle, ~helped)
         count = moving.size
         if count:
             self._retry(moving, now)
@@ -435,7 +435,7 @@ class SchedulingQueue:
                 ends[count] = max(options.backoff_ends(since, count), now)
             slots.setdefault(ends[count], []).append(entry.slots.item(position))
         for time in sorted(slots):
-            yield Cohort(np.array(slots[time]), since, entry.sort_key, entry.plugins), time
+            yield Bundle(np.array(slots[time]), since, entry.sort_key, entry.plugins), time
         if len(shorter) < len(failures):
             yield entry.select(has_longest), latest
 
@@ -456,7 +456,7 @@ class SchedulingQueue:
                     self._activate(part)
 
     def _split_at_unsigned(self, entry: Entry) -> Sequence[Entry]:
-        """Split a cohort around members that lost their signature, and with it the promise to pass PreEnqueue."""
+        """Split a bundle around members that lost their signature, and with it the promise to pass PreEnqueue."""
         members = self.members
         if isinstance(entry, QueuedPod):
             return (entry,)
@@ -475,11 +475,11 @@ class SchedulingQueue:
             self._backoff.push((ends,), entry)
         elif not entry.plugins:
             self._errors.push((ends,), entry)
-        elif isinstance(entry, Cohort) or not self._held(entry):
+        elif isinstance(entry, Bundle) or not self._held(entry):
             self._backoff.push((ends, self._key_of(entry)), entry)
 
     def _activate(self, entry: Entry) -> None:
-        if isinstance(entry, Cohort):
+        if isinstance(entry, Bundle):
             self._active.push(entry.sort_key, entry)
         elif not self._held(entry):
             self._active.push(self._sort_key(entry.pod, entry.queued_at), entry)
@@ -499,20 +499,20 @@ class SchedulingQueue:
         if queued.slot == NO_SLOT:
             self._sub_queue(queued).remove(queued)
             return
-        slot, cohort = queued.slot, self._cohort_of(queued)
-        self.members.remove(slot, cohort)
-        self._sub_queue(cohort).keep(cohort, cohort.slots != slot)
+        slot, bundle = queued.slot, self._bundle_of(queued)
+        self.members.remove(slot, bundle)
+        self._sub_queue(bundle).keep(bundle, bundle.slots != slot)
 
     def _sub_queue(self, entry: Entry) -> SubQueue:
         after_error = entry.place is Place.BACKOFF and not entry.plugins
         return self._errors if after_error else self._waiting_at[entry.place]
 
-    def _cohorts(self) -> Iterator[Cohort]:
+    def _bundles(self) -> Iterator[Bundle]:
         for sub_queue in dict.fromkeys((self._active, self._parked, self._backoff, self._errors)):
-            yield from sub_queue.cohorts
+            yield from sub_queue.bundles
 
-    def _cohort_of(self, queued: QueuedPod) -> Cohort:
-        return next(cohort for cohort in self._cohorts() if queued.slot in cohort.slots)
+    def _bundle_of(self, queued: QueuedPod) -> Bundle:
+        return next(bundle for bundle in self._bundles() if queued.slot in bundle.slots)
 
     def _pods_in(self, entries: Iterable[Entry]) -> list[QueuedPod]:
         pods: list[QueuedPod] = []
@@ -530,16 +530,16 @@ class SchedulingQueue:
         queued = self._pods.get(uid)
         if queued is None or queued.slot == NO_SLOT:
             return queued
-        return self.members.load(queued.slot, self._cohort_of(queued))
+        return self.members.load(queued.slot, self._bundle_of(queued))
 
     def slot_of(self, uid: str) -> int:
-        """Return a pod's row in ``members``, or NO_SLOT if it is in no cohort."""
+        """Return a pod's row in ``members``, or NO_SLOT if it is in no bundle."""
         queued = self._pods.get(uid)
         return NO_SLOT if queued is None else queued.slot
 
     def pending(self) -> Iterable[QueuedPod]:
         """Return every pod that waits or is in flight, in order of arrival."""
-        self._pods_in(self._cohorts())
+        self._pods_in(self._bundles())
         return self._pods.values()
 
     def __len__(self) -> int:

@@ -9,13 +9,13 @@ from heapq import heapify, heappop, heappush
 from operator import itemgetter
 from typing import Any
 
-from ksched.framework.queue.entries import Cohort, Entry, HeapItem, Place, QueuedPod
+from ksched.framework.queue.entries import Bundle, Entry, HeapItem, Place, QueuedPod
 from ksched.framework.queue.requeueing import Interest
 from ksched.tables.arrays import BoolArray
 
 _ORDER = itemgetter(0, 1)
-_COHORT_COST = 128
-"""Looking at a cohort takes about as long as array operations on this many members."""
+_BUNDLE_COST = 128
+"""Looking at a bundle takes about as long as array operations on this many members."""
 
 
 class SubQueue(ABC):
@@ -25,9 +25,9 @@ class SubQueue(ABC):
         self.place = place
         self.size = 0
         self.entered = 0
-        self.cohorts: dict[Cohort, None] = {}
-        self._last: Cohort | None = None
-        """The latest insertion, if it is a cohort that is still here."""
+        self.bundles: dict[Bundle, None] = {}
+        self._last: Bundle | None = None
+        """The latest insertion, if it is a bundle that is still here."""
 
     @abstractmethod
     def remove(self, entry: Entry) -> None:
@@ -37,24 +37,24 @@ class SubQueue(ABC):
     def entries(self) -> list[Entry]:
         """List the entries in order."""
 
-    def keep(self, cohort: Cohort, members: BoolArray | slice) -> None:
-        """Remove all but the selected members of a cohort."""
-        self.size -= cohort.size
-        cohort.keep(members)
-        self.size += cohort.size
-        if not cohort.size:
-            self.remove(cohort)
+    def keep(self, bundle: Bundle, members: BoolArray | slice) -> None:
+        """Remove all but the selected members of a bundle."""
+        self.size -= bundle.size
+        bundle.keep(members)
+        self.size += bundle.size
+        if not bundle.size:
+            self.remove(bundle)
 
-    def _merges(self, cohort: Cohort) -> bool:
-        """Merge a cohort that is being inserted into the previous one if possible, or else register it."""
-        if self._last is not None and self._last.absorb(cohort):
+    def _merges(self, bundle: Bundle) -> bool:
+        """Merge a bundle that is being inserted into the previous one if possible, or else register it."""
+        if self._last is not None and self._last.absorb(bundle):
             return True
-        self.cohorts[cohort], self._last = None, cohort
+        self.bundles[bundle], self._last = None, bundle
         return False
 
-    def _forget(self, cohort: Cohort) -> None:
-        del self.cohorts[cohort]
-        if self._last is cohort:
+    def _forget(self, bundle: Bundle) -> None:
+        del self.bundles[bundle]
+        if self._last is bundle:
             self._last = None
 
 
@@ -73,7 +73,7 @@ class Heap(SubQueue):
         """Insert an entry behind those with the same key."""
         self.entered += 1
         self.size += entry.size
-        if type(entry) is Cohort:
+        if type(entry) is Bundle:
             if key != self._last_key:
                 self._last, self._last_key = None, key
             if self._merges(entry):
@@ -91,27 +91,27 @@ class Heap(SubQueue):
             heappop(items)
         return items[0]
 
-    def leading_cohorts(self, most: int) -> list[Cohort]:
-        """List the cohorts before the first single pod, until they have ``most`` members."""
-        items, taken, cohorts = self._items, [], []
+    def leading_bundles(self, most: int) -> list[Bundle]:
+        """List the bundles before the first single pod, until they have ``most`` members."""
+        items, taken, bundles = self._items, [], []
         while items and most > 0:
             entry = items[0][2]
             if entry.entry is not items[0]:
                 heappop(items)
-            elif isinstance(entry, Cohort):
+            elif isinstance(entry, Bundle):
                 taken.append(heappop(items))
-                cohorts.append(entry)
-                most -= entry.size + _COHORT_COST
+                bundles.append(entry)
+                most -= entry.size + _BUNDLE_COST
             else:
                 break
         for item in taken:
             heappush(items, item)
-        return cohorts
+        return bundles
 
     def remove(self, entry: Entry) -> None:
         entry.place = entry.entry = None
         self.size -= entry.size
-        if type(entry) is Cohort:
+        if type(entry) is Bundle:
             self._forget(entry)
         if not self.size:
             self._items.clear()
@@ -180,7 +180,7 @@ class Pool(SubQueue):
 
     def concerned_by(self, interest: Interest) -> list[Entry]:
         """List in order the entries that an event may help, without visiting the other pods."""
-        found: set[Entry] = {cohort for cohort in self.cohorts if not cohort.plugins <= interest.ignoring}
+        found: set[Entry] = {bundle for bundle in self.bundles if not bundle.plugins <= interest.ignoring}
         for plugin, pods in self._by_plugin.items():
             if pods and plugin not in interest.ignoring:
                 uids = interest.only_for(plugin)

@@ -21,10 +21,10 @@ from ksched.objects import Pod, PodSpec
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import GANG_MIN, RUNNING
+from ksched.runs.direct.bypass.dispatcher import QueueBypass
 from ksched.runs.direct.jobs import Jobs, TraceJob
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
-from ksched.runs.direct.placement import Placement
 from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
 from ksched.runs.direct.store import PodStore, RowOwner, StoredPod
 from ksched.runs.jobs.ledger import Gang, JobLedger
@@ -71,8 +71,8 @@ class Rows(RowOwner):
         self._by_uid: dict[str, PodRow] = {}
         self._gangs: dict[Gang, list[Submission]] = {}
         self._admitted = _admitted_specs(cluster.setup.trace(), cluster.config.model_dump_json())
-        self._placement = Placement(cluster.kernel, cluster.scheduler, recorder, self)
-        self.proceed: Callable[[], None] = self._placement.proceed
+        self._bypass = QueueBypass(cluster.kernel, cluster.scheduler, recorder, self)
+        self.proceed: Callable[[], None] = self._bypass.proceed
         self._seed = cluster.seed
         self._overhead = ledger.progress.start_overhead
         store.row_owner = ledger.counted_pods = self
@@ -90,7 +90,7 @@ class Rows(RowOwner):
 
     def submit(self, arrival: Arrival, proceeds: bool) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
-        self._placement.is_called_next = proceeds
+        self._bypass.is_called_next = proceeds
         template = arrival.objects[0]
         is_rows = type(template) is PodRows
         gang = None
@@ -167,7 +167,7 @@ class Rows(RowOwner):
         self._events.rows_added(rows)
 
     def enqueue(self) -> None:
-        self._placement.enqueue()
+        self._bypass.enqueue()
 
     # -- running --------------------------------------------------------------------------------------------
 

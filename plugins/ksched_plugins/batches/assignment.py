@@ -16,7 +16,7 @@ from ksched.framework import Batch, Cycle, EventToRegister, Status
 from ksched.framework.batch_plan import ROOM
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, IntArray
-from ksched_plugins.batches.best_fit_decreasing import Placement, largest_first
+from ksched_plugins.batches.best_fit_decreasing import PlannedPod, largest_first
 from ksched_plugins.batches.programme import Programme
 from ksched_plugins.capacity import FreeCapacity
 from ksched_plugins.plugin_args import PluginArgs
@@ -64,7 +64,7 @@ class BatchAssignment:
                 self._devices[pods[i].uid] = (str(names[one.row]), one.devices)
         return rows
 
-    def _plan(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
+    def _plan(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[PlannedPod]:
         """Plan the pods of one priority and subtract them from ``capacity``."""
         able = [i for i, pod in enumerate(pods) if (fits[i] & capacity.takes(pod)).any()]
         trial = capacity.copy()
@@ -80,7 +80,7 @@ class BatchAssignment:
             i = able[one.pod]
             if capacity.takes(pods[i])[one.row]:  # the solver counts in floating point
                 plan.append(
-                    Placement(i, one.row, capacity.put(pods[i], one.row, one.device if one.device >= 0 else None))
+                    PlannedPod(i, one.row, capacity.put(pods[i], one.row, one.device if one.device >= 0 else None))
                 )
         return plan
 

@@ -50,7 +50,7 @@ class BestFitDecreasing:
         return rows
 
 
-class Placement(NamedTuple):
+class PlannedPod(NamedTuple):
     """Pod number ``pod`` goes to the node in ``row`` and gets these of its GPUs."""
 
     pod: int
@@ -58,12 +58,12 @@ class Placement(NamedTuple):
     devices: tuple[int, ...]
 
 
-def largest_first(pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[Placement]:
+def largest_first(pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> list[PlannedPod]:
     """Allocate pods from ``capacity``, largest first, on the nodes allowed by ``fits``, bool[pods, nodes]."""
     plan = []
     for i in sorted(range(len(pods)), key=lambda i: -capacity.size(pods[i])):
         fitting = np.flatnonzero(fits[i] & capacity.takes(pods[i]))
         if len(fitting):
             row = int(fitting[capacity.left(pods[i])[fitting].argmin()])
-            plan.append(Placement(i, row, capacity.put(pods[i], row)))
+            plan.append(PlannedPod(i, row, capacity.put(pods[i], row)))
     return plan

@@ -23,8 +23,6 @@ class FirstFit:
 
     name = "FirstFit"
     score_is_pure = True
-    prefers_first_name = True
-    """Lets the direct path choose without calling :meth:`score`, if this is the only Score plugin."""
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""

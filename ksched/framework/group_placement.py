@@ -22,7 +22,7 @@ from ksched.framework.status import Status
 from ksched.tables.arrays import BoolArray
 
 
-class Placements:
+class GroupPlacementPlugins:
     """The PlacementGenerate and PlacementScore plugins of a profile. ``plugins`` by name."""
 
     def __init__(self, profile: Profile, plugins: Mapping[str, PluginRecord]) -> None:

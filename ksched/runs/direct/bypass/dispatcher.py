@@ -20,17 +20,16 @@ from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Cycle, Decision, Framework, Outcome, Status
-from ksched.framework.decide.direct import DirectChoice
 from ksched.framework.decide.uncached import is_dormant
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.shortcuts import Shortcut
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, format_indices
+from ksched.runs.direct.bypass.choice import DirectChoice
 from ksched.runs.direct.pod_row import PodRow
 from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
-from ksched.tables.arrays import Int64Array
 
 _NO_ANNOTATIONS: dict[str, str] = {}
 _SUBMISSION = attrgetter("submission")
@@ -51,7 +50,7 @@ class _Route(NamedTuple):
     """Whether ``choice`` may replace a scheduling cycle."""
 
 
-class Placement(Dispatcher):
+class QueueBypass(Dispatcher):
     """Receives pods that are rows in place of the scheduling queue, and passes on those that it cannot place."""
 
     def __init__(self, kernel: Kernel, scheduler: Scheduler, recorder: Recorder, rows: RowOwner) -> None:
@@ -68,7 +67,6 @@ class Placement(Dispatcher):
         self._is_due = False
         self._has_enqueued = False
         self._routes: Memo[SpecInfo, _Route | None] = Memo()
-        self._choices: dict[str, DirectChoice | None] = {}
         first = next(iter(scheduler.frameworks.values()))
         self._sort_key = first.queue_sort_key
         order = first.at["queueSort"][0]
@@ -111,13 +109,10 @@ class Placement(Dispatcher):
     def _route(self, pod: PodView) -> _Route | None:
         if pod.info in self._routes:
             return self._routes[pod.info]
-        name = pod.scheduler_name
-        framework = self._scheduler.frameworks.get(name)
+        framework = self._scheduler.frameworks.get(pod.scheduler_name)
         route = None
         if framework is not None:
-            if name not in self._choices:
-                self._choices[name] = framework.direct_choice()
-            route = _route_through(framework, self._choices[name], pod)
+            route = _route_through(framework, pod)
         self._routes[pod.info] = route
         return route
 
@@ -179,23 +174,10 @@ class Placement(Dispatcher):
         needs_decision = route.reserves or len(self._scheduler.on_decision) > 1
 
         pods = [first]
-        room = None
         if first.gang is not None:
             pods = self._leading_gang()
-            room = self._room_for_gang(route, pods)
-            if room is None:
+            if not self._fits_as_whole(route, pods):
                 return False
-
-        # A policy that fills the nodes in order places all pods in one step.
-        if choice is not None and choice.fills_in_order and not needs_decision:
-            if room is None:
-                room = choice.room(pods)
-            rows = None if room is None else choice.rows_in_order(room, len(pods))
-            if rows:
-                table.add_pods(pods, rows)
-                placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
-                uncounted += pods
-                return True
 
         may_follow = True
         for _ in pods:
@@ -219,17 +201,15 @@ class Placement(Dispatcher):
             pods.append(pod)
         return pods
 
-    def _room_for_gang(self, route: _Route, pods: list[PodRow]) -> Int64Array | None:
-        """Return how many of the pods fit on each node. None unless they are a whole gang that is certain to fit."""
+    def _fits_as_whole(self, route: _Route, pods: list[PodRow]) -> bool:
+        """Return whether pods are a whole gang that is certain to fit."""
         first = pods[0]
         gangs = self._scheduler.objects.gangs
         is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
         if route.choice is None or not route.takes_gangs or not is_whole:
-            return None
+            return False
         room = route.choice.room(pods)
-        if room is None or np.add.reduce(room) < len(pods):
-            return None
-        return room
+        return room is not None and bool(np.add.reduce(room) >= len(pods))
 
     def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
         """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known.
@@ -285,7 +265,7 @@ class Placement(Dispatcher):
         self._loop.wake()
 
 
-def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodView) -> _Route | None:
+def _route_through(framework: Framework, pod: PodView) -> _Route | None:
     """Return None if a plugin takes part in queueing, permitting or binding pods of this spec that are in no gang."""
 
     # A dormant plugin waits for kinds of object that the direct path does not have, so it stays dormant.
@@ -308,4 +288,7 @@ def _route_through(framework: Framework, choice: DirectChoice | None, pod: PodVi
     takes_gangs = not reserving and all(plugin.passes_whole_gangs for plugin in of_gangs)
     # A Reserve plugin may use what its other hooks leave in the cycle, unless it is node-local.
     is_direct = not framework.explains and all(plugin.node_local for plugin in reserving)
+    choice = None
+    if framework.signature_cache is not None and framework.searches_all:
+        choice = DirectChoice(framework, framework.signature_cache)
     return _Route(framework, choice, bool(reserving), takes_gangs, is_direct)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -12,12 +11,9 @@ from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
-from ksched.framework.decide.verification import NodeLocalCheck
+from ksched.framework.framework import Framework
 from ksched.tables import IMAGES, NODE, NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
-
-if TYPE_CHECKING:
-    from ksched.framework.framework import Framework
 
 
 class DirectChoice:
@@ -26,18 +22,16 @@ class DirectChoice:
     It skips the plugins that declare ``only_gangs``, so for a pod of a gang the caller must do their checks.
     """
 
-    def __init__(self, framework: Framework, cache: SignatureCache, check: NodeLocalCheck | None) -> None:
-        self._framework, self._cache, self._check = framework, cache, check
-        self._table, self._objects, self._nominator = framework.table, framework.objects, framework.nominator
+    def __init__(self, framework: Framework, cache: SignatureCache) -> None:
+        self._framework = framework
+        self._cache = cache
+        self._check = framework.node_local_check
+        self._table = framework.table
+        self._objects = framework.objects
+        self._nominator = framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
-        self._may_skip_scores = check is None and all(
-            plugin.node_local or plugin.score_is_pure for plugin, _ in cache.plugins.scores
-        )
-        scorers = [plugin for plugin, weight in cache.plugins.scores if weight > 0]
-        self._is_first_fit = len(cache.plugins.scores) == len(scorers) == 1 and scorers[0].prefers_first_name
-        self.fills_in_order = self._is_first_fit and check is None
-        """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
-        self._name_order: tuple[int, IntArray] = -1, np.empty(0, dtype=np.intp)
+        scores_are_pure = all(plugin.node_local or plugin.score_is_pure for plugin, _ in cache.plugins.scores)
+        self._may_skip_scores = scores_are_pure and self._check is None
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -88,11 +82,11 @@ class DirectChoice:
         if self._check is not None:
             self._check.count_unchecked()
         calls = entry.uncached
-        if calls is not None and calls.calls_scores and not self._is_first_fit:
+        if calls is not None and calls.calls_scores:
             tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
         if len(tied) == 1:
             return int(tied[0])
-        if self._by_name or self._is_first_fit:
+        if self._by_name:
             return int(tied[self._table.name_ranks()[tied].argmin()])
         draw = None if pod.earlier_attempts else pod.first_tie_break
         if not draw:  # only the draw of a first attempt is made in advance
@@ -145,11 +139,3 @@ class DirectChoice:
                 offered = table.allocatable[rows, : table.n] * totals.eligible
                 entry.request = version, (rows, np.array([*amounts.values()])[:, None], offered)
         return entry.request[1]
-
-    def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
-        """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""
-        if self._name_order[0] != self._table.structure:
-            self._name_order = self._table.structure, self._table.name_ranks().argsort()
-        rows = self._name_order[1].compress(room.take(self._name_order[1]))[:count]
-        chosen: list[int] = (rows if count == 1 else rows.repeat(np.minimum(room[rows], count))[:count]).tolist()
-        return chosen
