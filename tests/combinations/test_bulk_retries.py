@@ -3,9 +3,9 @@
 ``python -m tests.combinations.test_bulk_retries FIRST STOP`` checks a range of seeds.
 """
 
+import os
 import sys
 import tempfile
-from contextlib import nullcontext
 from pathlib import Path
 from random import Random
 from unittest.mock import patch
@@ -15,10 +15,9 @@ import pytest
 import ksched
 from ksched import Framework
 from ksched.cluster.scheduler import bulk_retries
-from ksched.runs import drivers, simulation
+from ksched.runs import drivers
 from ksched.runs.recording import decision_log
 from ksched.runs.recording.failure_log import FailureLog
-from ksched.runs.simulation import Simulation
 from tests.unit.experiments.small import S, make_trace, run_one
 
 from .features import FEATURES, draw_features, draw_scenario, refused_pair
@@ -73,10 +72,7 @@ def compare(scenario, folder):
         return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
 
     with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
-        with (
-            patch.object(Simulation, "retry_in_bulk", list_nothing),
-            patch.object(simulation, "omitting_refreshes", nullcontext),
-        ):
+        with patch.dict(os.environ, KSCHED_PLAIN="bulk-retries,omitted-writes"):
             _, expected = run("single")
         with (
             patch.object(bulk_retries, "_BATCH", 7),
@@ -86,10 +82,6 @@ def compare(scenario, folder):
     differing = [name for name in expected if actual[name] != expected[name]]
     assert not differing, differing
     return sum(len(call.args[2]) for call in batches.call_args_list), result
-
-
-def list_nothing(self):
-    return []
 
 
 @pytest.mark.parametrize(

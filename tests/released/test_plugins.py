@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from ksched.contract.check import plugin_checks
+from ksched.framework.configure import registry
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.protocols import POINTS, has_method
 from ksched.tables import PodView
@@ -64,3 +67,21 @@ def test_a_helper_with_the_name_of_a_hook_causes_no_warning() -> None:
 def test_an_ignored_hook_is_reported_with_its_fix(plugin, load) -> None:
     with pytest.warns(UserWarning, match=r"def pod_ended\(self, pod, node_name, phase\)"):
         load(plugin)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "policy", ["Fifo", "LeastAttainedService", "DominantResourceFairness", "FairShare", "Backfill"]
+)
+def test_a_shipped_policy_runs_no_code_for_earlier_releases(policy):
+    registry.find(policy)  # its import adds the former hooks
+    modules = set()
+    sys.setprofile(lambda frame, event, argument: modules.add(frame.f_globals.get("__name__", "")))
+    try:
+        cluster = Cluster([make_node("a", cpu=1)], plugins=[policy])
+        cluster.create(make_pod("first", cpu=1), make_pod("second", cpu=1))
+        cluster.run(5)
+    finally:
+        sys.setprofile(None)
+    assert "ksched.framework.jobs.plan" in modules
+    assert not [name for name in modules if name.startswith("ksched_plugins.compat")]

@@ -2,28 +2,20 @@
 
 from __future__ import annotations
 
-from functools import wraps
-
 import numpy as np
 
 from ksched._compat.deprecation import added_to
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method
 from ksched.tables import NodeView, PodView
 from ksched_plugins.compat.pod_hooks import AccountingHooks, former_hook, start_next_by_key
 from ksched_plugins.shares.drf import DominantResourceFairness, dominant_shares
 from ksched_plugins.shares.owners import cluster_shares, owner_of
 
-_plan_jobs = DominantResourceFairness.plan_jobs
-
 
 @added_to(DominantResourceFairness)
 class _DominantResourceFairness(AccountingHooks, DominantResourceFairness):
-    @wraps(_plan_jobs)
-    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if not has_method(self, "queue_sort_key"):
-            _plan_jobs(self, plan, jobs, nodes)
-        elif plan.waiting.any():
+    def _plan_with_pod_hooks(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        if plan.waiting.any():
             names, owner = jobs.groups(self._args.column)
             weights = np.array([self._args.weights.get(name, 1.0) for name in names])
             shares = dominant_shares(cluster_shares(jobs, nodes), plan.sizes, owner, weights)

@@ -3,26 +3,17 @@
 from __future__ import annotations
 
 from ksched._compat.deprecation import added_to
-from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method
 from ksched.objects import CPU
 from ksched.tables import PodView
-from ksched.tables.arrays import FloatArray
 from ksched.units import SECOND
 from ksched_plugins.compat.pod_hooks import former_hook, start_next_by_key
 from ksched_plugins.shares.fair_share import FairShare, _Usage
 from ksched_plugins.shares.owners import owner_of
 
-_start_jobs = FairShare._start_jobs
-
 
 @added_to(FairShare)
 class _FairShare(FairShare):
-    def _start_jobs(self, plan: JobPlan, jobs: JobTable, factors: FloatArray) -> None:
-        if has_method(self, "queue_sort_key"):
-            start_next_by_key(self, plan, jobs)
-        else:
-            _start_jobs(self, plan, jobs, factors)
+    _plan_with_pod_hooks = start_next_by_key
 
     @former_hook
     def queue_sort_key(self, pod: PodView, queued_at: int) -> tuple[int, float, int]:

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from functools import wraps
 from typing import Any
 
 import numpy as np
 
 from ksched._compat.deprecation import added_to
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.protocols import has_method, is_shipped
-from ksched.tables import NodeView, PodView
+from ksched.framework.protocols import has_method
+from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched_plugins.compat.pod_hooks import OrderHooks, former_hook, order_by_key
 from ksched_plugins.queues.job_order import JobOrder
-
-_plan_jobs = JobOrder.plan_jobs
 
 
 @added_to(JobOrder)
@@ -23,16 +20,12 @@ class _JobOrder(OrderHooks, JobOrder):
     post_filter_args = ("preempt", "headOfLine")
     """Switches that are off in a profile that names the policy at its former extension points, except PostFilter."""
 
-    @wraps(_plan_jobs)
-    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if is_shipped(self):
-            _plan_jobs(self, plan, jobs, nodes)
-            return
+    def _plan_with_pod_hooks(self, plan: JobPlan, jobs: JobTable) -> None:
         if has_method(self, "pre_enqueue") and plan.waiting.any():
             for pod in (pod for row in jobs.changed.tolist() for pod in jobs.record(row).held_back()):
                 self.pre_enqueue(pod)  # type: ignore[attr-defined]  # a subclass may prepare its ranks there
         if not has_method(self, "queue_sort_key"):
-            _plan_jobs(self, plan, jobs, nodes)
+            self._plan_by_rank(plan, jobs)
         elif plan.waiting.any() and not self._args.preempt:
             self._fill(plan, self._order_by_key(plan, jobs))
         elif plan.waiting.any():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, ClassVar
 
 import numpy as np
@@ -9,7 +10,7 @@ from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.plugin_watch import observe_rank
-from ksched.framework.protocols import is_shipped
+from ksched.framework.protocols import has_method, is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, IntArray
 from ksched_plugins.plugin_args import PluginArgs
@@ -33,6 +34,8 @@ class JobOrder:
     Args: ClassVar[type[OrderArgs]] = OrderArgs
     order_changes = False
     saves_work = False
+    _plan_with_pod_hooks: Callable[..., None]
+    """From ``compat``: the plan of a subclass that overrides the pod-level hooks of earlier releases."""
 
     def __init__(self, args: OrderArgs) -> None:
         self._args = args
@@ -51,6 +54,15 @@ class JobOrder:
         return None
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
+        if self._has_pod_hooks():
+            self._plan_with_pod_hooks(plan, jobs)
+        else:
+            self._plan_by_rank(plan, jobs)
+
+    def _has_pod_hooks(self) -> bool:
+        return has_method(self, "queue_sort_key") or has_method(self, "pre_enqueue")
+
+    def _plan_by_rank(self, plan: JobPlan, jobs: JobTable) -> None:
         plan.only_starts += is_shipped(self) and not (self._args.preempt or self.order_changes)
         if np.count_nonzero(plan.waiting):
             ranks = self._job_ranks(plan, jobs)

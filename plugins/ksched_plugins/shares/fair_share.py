@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Any
 
 import numpy as np
 from pydantic import Field
 
 from ksched.framework import Cycle, JobPlan, JobTable, Status
+from ksched.framework.protocols import has_method
 from ksched.objects import CPU
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import FloatArray
 from ksched.units import SECOND
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.shares.owners import Holdings, OwnerArgs, amounts_of
@@ -73,6 +74,8 @@ class FairShare:
     Args = FairShareArgs
     order_changes = True
     saves_work = False
+    _plan_with_pod_hooks: Callable[..., None]
+    """From ``compat``: the plan of a subclass that overrides the pod-level hooks of earlier releases."""
 
     def __init__(self, args: FairShareArgs) -> None:
         self._args = args
@@ -95,9 +98,10 @@ class FairShare:
         self._usage |= {name: _Usage() for name in names if name not in self._usage}
         self._now, self._factors = max(self._now, round(plan.now_s * SECOND)), {}
         self._cluster_cpu = float(nodes.allocatable(CPU).sum()) or math.inf
-        self._start_jobs(plan, jobs, np.array([self.factor(name) for name in names])[owner])
-
-    def _start_jobs(self, plan: JobPlan, jobs: JobTable, factors: FloatArray) -> None:
+        factors = np.array([self.factor(name) for name in names])[owner]
+        if has_method(self, "queue_sort_key"):
+            self._plan_with_pod_hooks(plan, jobs)
+            return
         points = self._points(factors, plan.now_s - jobs.submit_s, jobs.request(CPU) / self._cluster_cpu * jobs.pods)
         plan.fill(np.lexsort((-points, -jobs.priority)))
 

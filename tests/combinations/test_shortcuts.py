@@ -1,0 +1,69 @@
+"""Each shortcut is taken by default, is not taken once its switch is off, and changes no table."""
+
+from random import Random
+from unittest.mock import patch
+
+import pytest
+
+from ksched.cluster.scheduler.plan_promise import PlanPromise
+from ksched.cluster.scheduler.shortages import Shortages
+from ksched.errors import InputError
+from ksched.experiments.file import load_experiment
+from ksched.experiments.plan import make_plan
+from ksched.framework import SchedulingQueue
+from ksched.framework.decide.totals import StateTotals
+from ksched.framework.shortcuts import Shortcut, disabled_shortcuts
+from ksched.runs import drivers, unobserved
+from ksched.runs.direct.bypass.dispatcher import QueueBypass
+from ksched.runs.direct.rows import Rows
+
+from .features import FEATURES, draw_scenario
+from .paths import run
+
+WITNESSES = {
+    Shortcut.DIRECT_PATH: (Rows, "start"),
+    Shortcut.QUEUE_BYPASS: (QueueBypass, "_place_next"),
+    Shortcut.SIGNATURE_CACHE: (StateTotals, "refresh"),
+    Shortcut.BULK_RETRIES: (SchedulingQueue, "fail_next"),
+    Shortcut.SHORTAGES: (Shortages, "_update"),
+    Shortcut.OMITTED_WRITES: (unobserved, "_watching_fields"),
+    Shortcut.SKIPPED_PLANS: (PlanPromise, "may_start"),
+}
+"""A function that runs only if the shortcut is taken."""
+
+
+def contended_run(shortcut, seed, folder):
+    scenario = draw_scenario(seed, [[], ["gangs", "coscheduling"], ["no_decisions"], ["gpus"]][seed % 4])
+    FEATURES["backlog"].apply(scenario, Random(seed))
+    if shortcut is Shortcut.SKIPPED_PLANS:
+        scenario.enable("Fifo", headOfLine=seed % 3 == 0)
+    folder.mkdir()
+    return make_plan(load_experiment(scenario.write(folder))).selected[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [range(3), pytest.param(range(3, 12), marks=pytest.mark.release)], ids=str)
+@pytest.mark.parametrize("shortcut", Shortcut, ids=lambda shortcut: shortcut.value)
+def test_a_shortcut_changes_no_table(shortcut, seeds, tmp_path, monkeypatch):
+    monkeypatch.setattr(drivers, "SAMPLES", 20)
+    owner, name = WITNESSES[shortcut]
+    taken_with = set()
+    for seed in seeds:
+        spec = contended_run(shortcut, seed, tmp_path / str(seed))
+        tables = {}
+        for setting in ("0", shortcut.value, "1"):
+            monkeypatch.setenv("KSCHED_PLAIN", setting)
+            with patch.object(owner, name, autospec=True, side_effect=getattr(owner, name)) as witness:
+                tables[setting] = run(spec, full_model=shortcut is Shortcut.OMITTED_WRITES).tables
+            if witness.called:
+                taken_with.add(setting)
+        assert tables["0"] == tables[shortcut.value] == tables["1"], seed
+    assert taken_with == {"0"}
+
+
+def test_the_variable_lists_shortcuts_by_name(monkeypatch):
+    monkeypatch.setenv("KSCHED_PLAIN", "shortages, direct-path")
+    assert disabled_shortcuts() == {Shortcut.SHORTAGES, Shortcut.DIRECT_PATH}
+    monkeypatch.setenv("KSCHED_PLAIN", "true")
+    with pytest.raises(InputError, match="'true' is not a list of shortcuts"):
+        disabled_shortcuts()
