@@ -1,4 +1,4 @@
-"""Methods and calling conventions that ``Framework`` and its preemption helper had in ksched 0.1.0."""
+"""Methods and calling conventions that ``Framework`` and its preemption helper had in earlier releases."""
 
 from __future__ import annotations
 
@@ -6,18 +6,32 @@ from collections.abc import Callable, Hashable
 from typing import Any
 
 from ksched._compat.deprecation import added_to, deprecated, renamed_argument, warn
+from ksched.errors import PluginError
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide.evaluation import CallArgs, PreFilterOutcome
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, wants_score
+from ksched.framework.decide.uncached import is_dormant
 from ksched.framework.extenders import Extenders
 from ksched.framework.framework import Framework
 from ksched.framework.jobs.plan import JobPlan
+from ksched.framework.mistakes import plugin_error
+from ksched.framework.plugin_record import read_plugin
 from ksched.framework.preempt.preemption import DryRuns, RowMemory
 from ksched.framework.preempt.what_if import WhatIf, nominated_everywhere
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 _what_if, _nominated_verdicts = Framework.what_if, Framework.nominated_verdicts
+
+
+def guarded(plugin: Any, method: str, *args: Any) -> Any:
+    """Call a hook of a plugin instance."""
+    return read_plugin(plugin).call(method, *args)
+
+
+def blamed(plugin: Any, method: str, args: tuple[Any, ...], error: BaseException) -> PluginError:
+    """Build the error for an exception of a plugin instance."""
+    return plugin_error(read_plugin(plugin), method, args, error)
 
 
 class Signatures:
@@ -42,6 +56,15 @@ class _Framework(Framework):
         nodes = NodeView(self.table, feasible)
         scores = [(self.records[each.plugin.name], each.weight) for each in self.profile.points["score"]]
         return [(p.instance, weight) for p, weight in scores if wants_score(p, ask(p.instance), nodes)]
+
+    @deprecated("Framework.direct_choice", "Framework.schedule", since="0.7.0")
+    def direct_choice(self) -> None:
+        """Return None, which has always meant that ``schedule`` must choose."""
+
+    @deprecated("Framework.is_dormant", "the plugin's own is_dormant", since="0.7.0")
+    def is_dormant(self, plugin: Any, pod: PodView) -> bool:
+        """Return whether a plugin declares that nothing in the cluster makes it act on such a pod."""
+        return is_dormant(read_plugin(plugin), pod, (self.objects.kinds_seen, self.table.counts.any_terms))
 
     def what_if(
         self,

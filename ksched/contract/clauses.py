@@ -409,7 +409,7 @@ def plans(subject: Subject) -> Iterator[str]:
         for size in (1, len(scenario.pods)):
             pods = scenario.pods[:size]
             try:
-                answers = [planned(subject.probe().record, table, waiting(table, pods)) for _ in range(2)]
+                answers = [planned(subject.probe().plugin, table, waiting(table, pods)) for _ in range(2)]
             except KschedError as error:
                 yield _without_hint(error)
                 continue

@@ -23,7 +23,7 @@ from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.listers import Listers
-from ksched.framework.plugin_record import PluginRecord, read_plugin
+from ksched.framework.plugin_record import read_plugin
 from ksched.framework.queue import QueuedPod
 from ksched.framework.queue_view import Batch
 from ksched.objects import KubeObject, Node, Pod
@@ -245,8 +245,9 @@ def waiting(table: NodeTable, pods: Sequence[PodView]) -> Batch:
 
 
 @np.errstate(divide="ignore", invalid="ignore")
-def planned(plugin: PluginRecord, table: NodeTable, pods: Batch) -> list[int]:
+def planned(instance: Any, table: NodeTable, pods: Batch) -> list[int]:
     """Run Place and return the planned rows; raise PluginError for an invalid plan."""
+    plugin = read_plugin(instance)
     cycle = Probe(plugin).cycle(table, pods[0])
     return checked_rows(plugin, plugin.call("place", cycle, pods, NodeView(table)), len(pods), table.n)
 

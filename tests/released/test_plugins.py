@@ -78,9 +78,9 @@ def test_a_shipped_policy_runs_no_code_for_earlier_releases(policy):
     modules = set()
     sys.setprofile(lambda frame, event, argument: modules.add(frame.f_globals.get("__name__", "")))
     try:
-        cluster = Cluster([make_node("a", cpu=1)], plugins=[policy])
-        cluster.create(make_pod("first", cpu=1), make_pod("second", cpu=1))
-        cluster.run(5)
+        cluster = Cluster(nodes=1, plugins=[policy])
+        cluster.apply(make_pod("first", cpu=1))
+        cluster.until("first is Running")
     finally:
         sys.setprofile(None)
     assert "ksched.framework.jobs.plan" in modules

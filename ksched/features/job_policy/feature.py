@@ -157,7 +157,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
                 "turns; compare JCT instead"
             )
         for policy in self._policies.values():
-            for column, name in getattr(policy, "named_owners", ()):
+            for column, name in policy.named_owners:
                 known = {text for level in self._levels for text in level.planner.store.texts[column]} - {""}
                 if name not in known:
                     hint = f"; did you mean {guess!r}?" if (guess := nearest(name, known)) else ""

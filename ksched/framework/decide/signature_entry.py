@@ -65,8 +65,6 @@ class SignatureEntry(CachedResults):
         """Replaces :meth:`filter` and :meth:`score` where it can. Those then catch up when they are next called."""
         self.request: tuple[object, tuple[IntArray, Int64Array, Int64Array] | None] | None = None
         """What :meth:`DirectChoice.room` has prepared, with the version of the nodes."""
-        self.sufficient: tuple[int, list[tuple[int, int]]] | None = None
-        """For a cluster of one node: a version of it, and the free amounts by resource row with which it passes."""
         self.nodes_version = -1
         """The version of the Node objects when the entry was last scored."""
         self.first: Int32Array = np.array([], dtype=np.int32)

@@ -12,7 +12,7 @@ from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.framework import Framework
-from ksched.tables import IMAGES, NODE, NodeView, PodView
+from ksched.tables import NODE, NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
 
 
@@ -30,8 +30,6 @@ class DirectChoice:
         self._objects = framework.objects
         self._nominator = framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
-        scores_are_pure = all(plugin.node_local or plugin.score_is_pure for plugin, _ in cache.plugins.scores)
-        self._may_skip_scores = scores_are_pure and self._check is None
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -45,34 +43,11 @@ class DirectChoice:
         is_current = calls.contents == (self._objects.kinds_seen, self._table.counts.any_terms)
         return is_current and not (calls.selective and any(plugin.instance.concerns(pod) for plugin in calls.selective))
 
-    def _fits_only_node(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> bool:
-        """Return whether a pod is certain to get the only node. Once the filters have passed, its requests decide."""
-        table, cache = self._table, self._cache
-        entry, version = cache.entry(pod), table.logs[NODE].position + table.logs[IMAGES].position
-        if entry.uncached is None:
-            self._framework.evaluation(pod, new_cycle(self._framework, pod))  # finds the plugins that are not cached
-        if not self._filters_are_cached(entry, pod):
-            return False
-        if entry.sufficient is None or entry.sufficient[0] != version:
-            labels_read = cache.labels_read.version
-            entry.filter()
-            if cache.labels_read.version != labels_read:
-                cache.forget()
-                return False
-            if entry.count and (plugin := entry.resource_filter(alone=True)) is not None:
-                amounts = plugin.call("required_resources", pod)
-                entry.sufficient = version, [(table.resource_row(name), amount) for name, amount in amounts.items()]
-            return bool(entry.count)
-        size, used = table.allocatable.item, table.requested.item
-        return all(size(at, 0) - used(at, 0) >= amount for at, amount in entry.sufficient[1])
-
     def row(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> int | None:
         """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
 
         ``new_cycle`` is called if Score plugins are. None is returned before any that keeps state.
         """
-        if self._table.n == 1 and self._may_skip_scores and self._fits_only_node(pod, new_cycle):
-            return 0
         entry = self.entry(pod)
         if entry is None or (self._check is not None and self._check.is_due):
             return None

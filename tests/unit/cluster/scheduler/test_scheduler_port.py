@@ -50,7 +50,7 @@ class MemoryCluster(ClusterPort):
 
         self.kernel.post(apply)
 
-    def report_unschedulable(self, pod, reason, message, nominated):
+    def report_unschedulable(self, pod, reason, message, nominated, done=None):
         self.failures[pod.name] = (reason, nominated)
 
 
