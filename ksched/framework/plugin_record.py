@@ -130,6 +130,8 @@ class PluginRecord:
     """For a pod that ``is_dormant`` holds for, PreEnqueue, Reserve and PreBind do nothing either."""
     score_is_pure: bool = _promise(hook="score")
     """Leaving out a call of Score changes no later result, and it reads nothing about other pending pods."""
+    prefers_first_name: bool = _promise(hook="score")
+    """Its only best node is the feasible one whose name sorts first."""
     only_posts_binding: bool = _promise(hook="bind")
     """Bind does nothing but call ``handle.bind``."""
 

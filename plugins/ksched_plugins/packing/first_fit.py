@@ -23,6 +23,7 @@ class FirstFit:
 
     name = "FirstFit"
     score_is_pure = True
+    prefers_first_name = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score by name, int64[n]; the plugin is not node-local, so it receives exactly the feasible nodes."""

@@ -30,6 +30,10 @@ class DirectChoice:
         self._objects = framework.objects
         self._nominator = framework.nominator
         self._by_name = framework.tie_break is TieBreak.NAME
+        scores = cache.plugins.scores
+        is_first_fit = len(scores) == 1 and all(plugin.prefers_first_name and weight > 0 for plugin, weight in scores)
+        self.fills_in_order = is_first_fit and self._check is None
+        """Whether :meth:`rows_in_order` gives the nodes that the scores would choose."""
 
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
@@ -114,3 +118,10 @@ class DirectChoice:
                 offered = table.allocatable[rows, : table.n] * totals.eligible
                 entry.request = version, (rows, np.array([*amounts.values()])[:, None], offered)
         return entry.request[1]
+
+    def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
+        """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""
+        rows = room.nonzero()[0]
+        rows = rows[self._table.name_ranks()[rows].argsort()[:count]]
+        chosen: list[int] = rows.repeat(np.minimum(room[rows], count))[:count].tolist()
+        return chosen

@@ -30,6 +30,7 @@ from ksched.runs.direct.store import RowOwner
 from ksched.runs.recording.recorder import Recorder
 from ksched.sim.kernel import Kernel
 from ksched.tables import Memo, PodView, SpecInfo
+from ksched.tables.arrays import Int64Array
 
 _NO_ANNOTATIONS: dict[str, str] = {}
 _SUBMISSION = attrgetter("submission")
@@ -176,8 +177,16 @@ class QueueBypass(Dispatcher):
         pods = [first]
         if first.gang is not None:
             pods = self._leading_gang()
-            if not self._fits_as_whole(route, pods):
+            room = self._room_for_gang(route, pods)
+            if room is None:
                 return False
+            # A policy that fills the nodes in order places the whole gang in one step.
+            if choice is not None and choice.fills_in_order and not needs_decision:
+                rows = choice.rows_in_order(room, len(pods))
+                table.add_pods(pods, rows)
+                placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]
+                uncounted += pods
+                return True
 
         may_follow = True
         for _ in pods:
@@ -201,15 +210,17 @@ class QueueBypass(Dispatcher):
             pods.append(pod)
         return pods
 
-    def _fits_as_whole(self, route: _Route, pods: list[PodRow]) -> bool:
-        """Return whether pods are a whole gang that is certain to fit."""
+    def _room_for_gang(self, route: _Route, pods: list[PodRow]) -> Int64Array | None:
+        """Return how many of the pods fit on each node. None unless they are a whole gang that is certain to fit."""
         first = pods[0]
         gangs = self._scheduler.objects.gangs
         is_whole = len(gangs.pending(first)) == len(pods) >= first.gang_min and not gangs.bound(first)
         if route.choice is None or not route.takes_gangs or not is_whole:
-            return False
+            return None
         room = route.choice.room(pods)
-        return room is not None and bool(np.add.reduce(room) >= len(pods))
+        if room is None or np.add.reduce(room) < len(pods):
+            return None
+        return room
 
     def _decide(self, pod: PodRow, route: _Route, row: int | None, placed: _Placed) -> bool:
         """Run a pod's first scheduling cycle, or its rest if the node's ``row`` is known.
