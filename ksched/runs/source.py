@@ -21,6 +21,7 @@ from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
 from ksched.traces.kubernetes.recorded import Daemon, daemons, idle_owner, recorded_objects
+from ksched.traces.kubernetes.scheduler_names import with_profiles
 from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes, published_objects
 from ksched.traces.replay import Replay
 from ksched.traces.replicates import build_trace, cut_window
@@ -86,11 +87,20 @@ def release_trace(trace: Trace) -> None:
     trace.unload()
 
 
+def scheduled_trace(setup: Setup) -> Trace:
+    """Return a run's trace, in which recorded pods name their profile if the policy has it."""
+    trace = setup.trace()
+    if setup.scheduler is not None:
+        trace = with_profiles(trace, (profile.scheduler_name for profile in setup.scheduler.profiles))
+    return trace
+
+
 def setup_source(setup: Setup, *, direct: bool) -> Source:
     """Return the objects of the trace that a run replays, for the direct path or the full model."""
     assert setup.replay is not None
     seed = setup.seed if depends_on_seed(setup.replay) else 0
-    return trace_source(setup.trace(), json.dumps(setup.replay, sort_keys=True), seed, direct and setup.is_timed)
+    trace = scheduled_trace(setup)
+    return trace_source(trace, json.dumps(setup.replay, sort_keys=True), seed, direct and setup.is_timed)
 
 
 @per_trace

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ksched.errors import InputError
 from ksched.framework import Framework
 from ksched.framework.cycle import Cycle
+from ksched.framework.listers import Listers
 from ksched.objects import KubeObject, ObjectMeta, OwnerReference, Pod
 from ksched.objects.apis.device_selectors import selects, shape_of
 from ksched.objects.apis.devices import (
@@ -84,18 +85,22 @@ class ClaimLedger:
     """Keeps each claim in a framework's listers allocated for as long as a placed pod uses it.
 
     Args:
-        framework: The framework of a packing.
-        claims: By uid, the claims of the pods that have some. They start unallocated.
+        objects: The listers of a packing.
+        framework_of: Returns the framework that schedules a pod.
+        claims: The pods that have claims, with these. They start unallocated.
     """
 
-    def __init__(self, framework: Framework, claims: Mapping[str, Claims]) -> None:
-        if claims and PLUGIN not in framework.plugins:
+    def __init__(
+        self, objects: Listers, framework_of: Callable[[PodView], Framework], claims: Sequence[tuple[PodView, Claims]]
+    ) -> None:
+        if any(PLUGIN not in framework_of(pod).plugins for pod, _ in claims):
             hint = "it is in the default profile of Kubernetes 1.34 and later"
             raise InputError(f"pods claim devices, but the policy lacks the plugin {PLUGIN}", hint=hint)
-        self._framework = framework
-        self._claims = claims
+        self._objects = objects
+        self._framework_of = framework_of
+        self._claims = {pod.uid: own for pod, own in claims}
         self._users: Counter[str] = Counter()
-        for own in claims.values():
+        for _, own in claims:
             for claim in own:
                 self._deallocate(claim)
 
@@ -103,12 +108,12 @@ class ClaimLedger:
         """Store the allocated claims of a pod that is put on a node without a scheduling cycle."""
         for claim in claims:
             self._users[claim.key] += 1
-            self._framework.objects.put(claim)
+            self._objects.put(claim)
 
     def commit(self, cycle: Cycle, pod: PodView, node: str) -> None:
         """Store what Reserve has assumed. Until then the plugin lets no other pod share the claims."""
         if claims := self._current(pod):
-            plugin: Any = self._framework.plugins[PLUGIN]
+            plugin: Any = self._framework_of(pod).plugins[PLUGIN]
             plugin.unreserve(cycle, pod, node)
             self.hold(claims)
 
@@ -124,8 +129,8 @@ class ClaimLedger:
     def _current(self, pod: PodView) -> Claims:
         if pod.uid not in self._claims:
             return ()
-        objects = self._framework.objects
+        objects = self._objects
         return tuple(objects.get(ResourceClaim, own.namespace, own.name) or own for own in self._claims[pod.uid])
 
     def _deallocate(self, claim: ResourceClaim) -> None:
-        self._framework.objects.put(claim.replaced(status=ResourceClaimStatus()))
+        self._objects.put(claim.replaced(status=ResourceClaimStatus()))

@@ -10,15 +10,17 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ksched.features.consolidation.staying import CONTROL_PLANE, Reason, StayRules
-from ksched.objects import KubeObject, Node, Pod, PodSpec, allocatable_amounts
-from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.features.consolidation.reasons import CONTROL_PLANE, Reason
+from ksched.features.consolidation.replacements import replacements_of
+from ksched.features.consolidation.staying import StayRules
+from ksched.objects import KubeObject, Node, Pod, allocatable_amounts
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY, PODS
-from ksched.objects.wellknown import HOSTNAME_LABEL, OS_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
 from ksched.runs.source import expected_pods
 from ksched.sizing.budgets import Budgets
 from ksched.sizing.claims import DEVICES, Claims, RecordedDevices
+from ksched.sizing.platforms import Platforms, admits
 from ksched.tables import PodView, SpecInfo
 from ksched.traces import Trace
 from ksched.traces.edit.jobs import random_ranks
@@ -28,6 +30,7 @@ from ksched.traces.kubernetes.recorded import (
     daemon_pods,
     daemons,
     origins_of,
+    recorded_nodes,
     recorded_objects,
     workload_titles,
 )
@@ -53,6 +56,14 @@ class Replica(NamedTuple):
     claims: Claims = ()
     """Its device claims, with their recorded allocations."""
     devices: Mapping[str, int] = {}
+    replacement: PodView | None = None
+    """The pod that its controller would create, under the same name, if that differs."""
+
+    def replaced(self) -> Replica:
+        """Return the replica as it returns after an eviction, or after the loss of its node."""
+        if self.replacement is None:
+            return self
+        return self._replace(pod=self.replacement, replacement=None)
 
     @property
     def requests(self) -> dict[str, int]:
@@ -98,7 +109,7 @@ class SizedCluster:
     Attributes:
         reasons: Why each node stays that the current search may not remove.
         settled: The uids of the replicas that stay on their node if it is kept; with ``drain``, all.
-        without_os: The workloads that select no operating system, although the cluster has several.
+        replacements: What the controllers do after an eviction.
     """
 
     def __init__(
@@ -118,11 +129,13 @@ class SizedCluster:
         self._names = set(trace.nodes["name"].to_pylist())
         self._new_nodes: defaultdict[tuple[str, str], list[Node]] = defaultdict(list)
         """By pool and zone. All searches use the same ones, so that no name depends on an earlier search."""
-        self._specs_with_os: dict[tuple[int, str | None], PodSpec] = {}
+        self._admitting: dict[str, list[int]] = {}
+        self._eligible: dict[SpecInfo, set[int]] = {}
         self.pools = self._pools()
         self.present = {node.name: node for pool in self.pools for node in pool.nodes}
         self.pool_of = {node.name: pool.name for pool in self.pools for node in pool.nodes}
-        self.without_os: set[str] = set()
+        self.platforms = Platforms([pool.nodes for pool in self.pools])
+        self.replacements = replacements_of(trace)
         pods = snapshot_pods(trace)
         self.rules = StayRules(trace, list(self.present.values()), self.pool_of, pods, keep, release)
         self.replicas = self._replicas(pods)
@@ -132,7 +145,7 @@ class SizedCluster:
                 self.residents[replica.node].append(replica)
         placed = {replica.pod.uid for replica in self.replicas if replica.node is not None}
         self.budgets = Budgets(self.objects if drain else (), [replica.pod for replica in self.replicas], placed)
-        self._domain_keys = sorted(_domain_keys(self.replicas) - {HOSTNAME_LABEL, ZONE_LABEL})
+        self._domain_keys = sorted(_domain_keys(map(Replica.replaced, self.replicas)) - {HOSTNAME_LABEL, ZONE_LABEL})
         self.reset()
         self._fix_control_plane()
 
@@ -201,52 +214,39 @@ class SizedCluster:
 
     def _replicas(self, pods: Sequence[tuple[int, Pod]]) -> list[Replica]:
         trace = self._trace
-        titles, workloads, placed = workload_titles(trace), workload_rows(trace), trace.pods["node_id"].to_pylist()
-        names = dict(zip(trace.nodes["node_id"].to_pylist(), trace.nodes["name"].to_pylist(), strict=True))
+        titles = workload_titles(trace)
+        workloads = workload_rows(trace)
+        nodes = recorded_nodes(trace)
         pool_of = {node.name: number for number, pool in enumerate(self.pools) for node in pool.nodes}
-        eligible: dict[SpecInfo, tuple[int, ...]] = {}
-        admitted: dict[str, list[int]] = {}
-        replicas = []
-        systems = {name: node.metadata.labels.get(OS_LABEL) for name, node in self.present.items()}
-        is_mixed = len(set(systems.values()) - {None}) > 1
         staying = self.rules.staying_pods()
+        replicas = []
         for row, pod in pods:
-            if is_mixed:
-                pod = self._on_its_system(pod, systems.get(names.get(placed[row], "")), titles[workloads[row]])
+            title = titles[workloads[row]]
+            node = self.present.get(nodes[row] or "")
             claims: Claims = ()
             if pod.spec.resource_claims:
                 pod, claims = self._devices.claims_for(pod, origins_of(trace).metadata(row).get("allocations", {}))
             devices = self._devices.requested(claims)
-            view, node = PodView(pod), names.get(placed[row])
-            if view.info not in eligible:
-                if (key := repr((view.spec.node_selector, view.spec.required_nodes, view.tolerations))) not in admitted:
-                    admitted[key] = [at for at, pool in enumerate(self.pools) if _admits(pool, view.spec)]
-                asked = Counter({**view.requests, **devices, PODS: 1})
-                eligible[view.info] = tuple(at for at in admitted[key] if asked <= self.pools[at].free)
-            pools, node = eligible[view.info], node if node in pool_of else None
+            view = PodView(self.platforms.confined(pod, node, title))
+            pools = self._eligible_pools(view, devices)
+            replacement = None
+            if created := self.replacements.pods.get(pod.key):
+                replacement = PodView(self.platforms.confined(created.replaced(status=pod.status), node, title))
+                pools = pools | self._eligible_pools(replacement, devices)
             if node is not None and (self.drain or pod.key in staying):
-                pools = tuple(sorted({*pools, pool_of[node]}))
-            replicas.append(Replica(view, titles[workloads[row]], node, pools, claims, devices))
+                pools = pools | {pool_of[node.name]}
+            name = None if node is None else node.name
+            replicas.append(Replica(view, title, name, tuple(sorted(pools)), claims, devices, replacement))
         return replicas
 
-    def _on_its_system(self, pod: Pod, system: str | None, workload: str) -> Pod:
-        """Keep a pod on the only operating system that its images are known to run on."""
-        key = (id(pod.spec), system)
-        if key not in self._specs_with_os:
-            self._specs_with_os[key] = self._with_system(pod.spec, system)
-        if self._specs_with_os[key] is pod.spec:
-            return pod
-        self.without_os.add(workload)
-        return pod.replaced(spec=self._specs_with_os[key])
-
-    def _with_system(self, spec: PodSpec, system: str | None) -> PodSpec:
-        """Select ``system`` if a spec allows others. A pending pod is taken to need Linux if it may run there."""
-        allowed = {pool.nodes[0].metadata.labels.get(OS_LABEL) for pool in self.pools if _admits(pool, spec)}
-        if system is None and "linux" in allowed:
-            system = "linux"
-        if system is None or OS_LABEL in spec.node_selector or allowed <= {system, None}:
-            return spec
-        return spec.replaced(node_selector=spec.node_selector | {OS_LABEL: system})
+    def _eligible_pools(self, pod: PodView, devices: Mapping[str, int]) -> set[int]:
+        if pod.info not in self._eligible:
+            key = repr((pod.spec.node_selector, pod.spec.required_nodes, pod.tolerations))
+            if key not in self._admitting:
+                self._admitting[key] = [at for at, pool in enumerate(self.pools) if admits(pool.nodes, pod.spec)]
+            asked = Counter({**pod.requests, **devices, PODS: 1})
+            self._eligible[pod.info] = {at for at in self._admitting[key] if asked <= self.pools[at].free}
+        return self._eligible[pod.info]
 
     def shuffled(self, replicas: Sequence[Replica], seed: int) -> list[Replica]:
         """Let the workloads arrive in a random order. Those on nodes that pods name keep their lead."""
@@ -370,9 +370,3 @@ def _domain_keys(replicas: Iterable[Replica]) -> set[str]:
         if spec.affinity and (rules := spec.affinity.pod_anti_affinity):
             keys |= {term.topology_key or "" for term in rules.required_during_scheduling_ignored_during_execution}
     return keys
-
-
-def _admits(pool: Pool, spec: PodSpec) -> bool:
-    """Return whether a pool's labels and taints allow a pod on any of its nodes, apart from their state."""
-    is_tolerated = find_untolerated(lasting_taints(pool.nodes[0]), spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)) is None
-    return is_tolerated and any(map(spec.selects, pool.nodes))

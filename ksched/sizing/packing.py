@@ -19,9 +19,10 @@ from ksched.objects import Namespace, Node, Quantity, Taint
 from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.resources import PODS
-from ksched.objects.wellknown import UNREACHABLE_TAINT
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, UNREACHABLE_TAINT
 from ksched.sizing.claims import ClaimLedger
 from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.tables import PodView
 from ksched.traces.nodes import CORDON_TAINT
 
 _UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
@@ -38,22 +39,24 @@ class Pending(NamedTuple):
     """Whether its budget refused further evictions while it had no node."""
 
 
-def needs_queue(profile: Profile) -> str | None:
+def needs_queue(profiles: Sequence[Profile]) -> str | None:
     """Name a plugin that decides about jobs or batches, which only a replay can run."""
-    return next((enabled.plugin.name for point in ("jobs", "place") for enabled in profile.points.get(point, ())), None)
+    points = (profile.points.get(point, ()) for profile in profiles for point in ("jobs", "place"))
+    return next((enabled.plugin.name for point in points for enabled in point), None)
 
 
 class Packing:
     """The placement of some replicas on some nodes. It equals that of a replay in mode snapshot, without preemption.
 
     Settled replicas stay where they are. In a drain, the other nodes are cordoned, and then emptied and deleted one
-    by one. ``pending`` are the replicas that found no node.
+    by one. ``pending`` are the replicas that found no node. A pod that names none of the ``profiles`` gets the
+    default one.
     """
 
     def __init__(
         self,
         cluster: SizedCluster,
-        profile: Profile,
+        profiles: Sequence[Profile],
         nodes: Sequence[Node],
         replicas: Sequence[Replica],
         seed: int,
@@ -61,7 +64,7 @@ class Packing:
     ) -> None:
         self._cluster, self._nodes = cluster, nodes
         self._copy = active_copy() or PrivateCopy()
-        self._table = table = node_table(profile.features)
+        self._table = table = node_table(profiles[0].features)
         leaving = cluster.removal_order(nodes) if cluster.drain else []
         for node in (*nodes, *map(_cordoned, leaving)):
             table.add_node(node)
@@ -69,18 +72,22 @@ class Packing:
                 table.add_pod(pod, node.name)
         for namespace in (obj for obj in cluster.objects if isinstance(obj, Namespace)):
             table.namespaces.put(namespace.name, {**namespace.metadata.labels, NAMESPACE_NAME_LABEL: namespace.name})
-        # A replay checks a user's node_local as it goes. Here such plugins simply run uncached.
-        classes = {one.plugin.name: one.plugin.cls for point in profile.points.values() for one in point}
-        own = {name for name, cls in classes.items() if not is_shipped(cls)}
         objects = Listers(obj for obj in cluster.objects if not isinstance(obj, Namespace))
-        profile = replace(profile, uncached=profile.uncached | own)
-        self._framework = Framework(profile, table, seed=seed, tie_break=tie_break, objects=objects)
-        self._framework.explains = False
-        self._framework.expect(cluster.expected)
+        self._frameworks: dict[str, Framework] = {}
+        order = None
+        for profile in profiles:
+            framework = Framework(
+                _uncached(profile), table, seed=seed, tie_break=tie_break, objects=objects, order=order
+            )
+            framework.explains = False
+            framework.expect(cluster.expected)
+            order = framework.order  # as in kube-scheduler, profiles share the position of the search
+            self._frameworks[profile.scheduler_name] = framework
+        self._default = self._frameworks.get(DEFAULT_SCHEDULER) or self._frameworks[profiles[0].scheduler_name]
         self._replicas = {replica.pod.uid: replica for replica in replicas}
         self._reserved: dict[str, Cycle] = {}
-        claims = {replica.pod.uid: replica.claims for replica in replicas if replica.claims}
-        self._claims = ClaimLedger(self._framework, claims)
+        claims = [(replica.pod, replica.claims) for replica in replicas if replica.claims]
+        self._claims = ClaimLedger(objects, self._framework_of, claims)
         for replica in replicas:
             if replica.pod.uid in cluster.settled and replica.node in table.index:
                 table.add_pod(replica.pod, replica.node)
@@ -89,6 +96,9 @@ class Packing:
         if leaving:
             stranded = [pending for node in leaving for pending in self._drain(node.name)]
             self.pending = stranded + self._place([pending.replica for pending in self.pending])
+
+    def _framework_of(self, pod: PodView) -> Framework:
+        return self._frameworks.get(pod.scheduler_name, self._default)
 
     def _drain(self, node: str) -> list[Pending]:
         """Evict a node's replicas within their budgets, place the replacements, and delete the node."""
@@ -110,10 +120,11 @@ class Packing:
         return self._place([one.replica for one in pending])
 
     def _evict(self, uid: str) -> Replica:
+        """Remove a replica from its node, and return its replacement."""
         replica = self._replicas[uid]
         self._table.remove_pod(uid)
         self._claims.release(replica.pod)
-        return replica
+        return replica.replaced()
 
     def placement(self) -> dict[str, str]:
         """Return the node of each pod that has one, including those of DaemonSets, by "namespace/name"."""
@@ -122,7 +133,7 @@ class Packing:
     @ignoring_division_by_zero
     def _place(self, replicas: Sequence[Replica]) -> list[Pending]:
         """Schedule replicas in the queue's order, and retry those that fail for as long as others succeed."""
-        waiting, attempt = sorted(replicas, key=lambda one: self._framework.queue_sort_key(one.pod, 0)), 0
+        waiting, attempt = sorted(replicas, key=lambda one: self._default.queue_sort_key(one.pod, 0)), 0
         while True:
             attempt += 1
             pending = [failed for replica in waiting if (failed := self._attempt(replica, attempt)) is not None]
@@ -131,7 +142,8 @@ class Packing:
             waiting = [one.replica for one in pending]
 
     def _attempt(self, replica: Replica, attempt: int) -> Pending | None:
-        framework, pod = self._framework, replica.pod
+        pod = replica.pod
+        framework = self._framework_of(pod)
         if (status := framework.pre_enqueue(pod)) is None:
             cycle = framework.new_cycle(pod, attempt=attempt)
             decision = framework.schedule(pod, cycle)
@@ -160,7 +172,9 @@ class Packing:
         """Move the replicas of some nodes elsewhere, and restore everything."""
         table = self._table
         held = [(node.name, placed) for node in nodes for placed in table.pods_on(node.name)]
-        displaced = [self._replicas[placed.pod.uid] for _, placed in held if placed.pod.uid in self._replicas]
+        displaced = [
+            self._replicas[placed.pod.uid].replaced() for _, placed in held if placed.pod.uid in self._replicas
+        ]
         if not displaced:
             return []
         for _, placed in held:
@@ -174,7 +188,7 @@ class Packing:
         pending = self._place(displaced)
         for pod in (replica.pod for replica in displaced):
             if (other := table.node_of(pod.uid)) is not None:
-                self._framework.unreserve(self._reserved[pod.uid], pod, other)
+                self._framework_of(pod).unreserve(self._reserved[pod.uid], pod, other)
                 table.remove_pod(pod.uid)
                 self._claims.release(pod)
         for claims in released:
@@ -186,9 +200,16 @@ class Packing:
         return pending
 
 
+def _uncached(profile: Profile) -> Profile:
+    """Switch off the cache for a user's plugins: only a replay checks their node_local as it goes."""
+    classes = {enabled.plugin.name: enabled.plugin.cls for point in profile.points.values() for enabled in point}
+    own = {name for name, cls in classes.items() if not is_shipped(cls)}
+    return replace(profile, uncached=profile.uncached | own)
+
+
 def tolerates_cordon(replica: Replica) -> bool:
     """Return whether the scheduler may put a replica on a cordoned node."""
-    return find_untolerated([_UNSCHEDULABLE], replica.pod.tolerations, (NO_SCHEDULE,)) is None
+    return find_untolerated([_UNSCHEDULABLE], replica.replaced().pod.tolerations, (NO_SCHEDULE,)) is None
 
 
 def _cordoned(node: Node) -> Node:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from ksched.features.consolidation.staying import Reason
+from ksched.features.consolidation.reasons import Reason
 from ksched.sizing.cluster import IMMOVABLE, SizedCluster
 from ksched.sizing.limits import obstacle
 from ksched.sizing.packing import Pending

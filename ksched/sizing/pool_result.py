@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
-from ksched.features.consolidation.staying import CONTROL_PLANE, KEPT, RULES, Reason
+from ksched.features.consolidation.reasons import Reason, explain_reasons
 from ksched.objects import Node
 from ksched.sizing.limits import named
 from ksched.sizing.result import Answer, Capacity
@@ -173,15 +173,7 @@ class PoolCapacity(Capacity):
             )
         if emptied := [name for name, pool in answer.pools.items() if not pool.needed]:
             yield f"The plan empties {named(emptied)}. If work that is not running now needs a pool, use --keep POOL."
-        by_rule: dict[str, list[str]] = {}
-        for node, reason in sorted(answer.reasons.items()):
-            if reason.rule not in (CONTROL_PLANE, KEPT):
-                by_rule.setdefault(reason.rule, []).append(node)
-        for rule, (first, *others) in by_rule.items():
-            sentence = f"Node {first} stays because of {answer.reasons[first].text}"
-            if others:
-                sentence += f". The same rule keeps {len(others):,} more"
-            yield f"{sentence} (--release {rule})." if rule in RULES else f"{sentence}."
+        yield from explain_reasons(answer.reasons, "--release")
 
     @property
     def pending(self) -> pd.DataFrame:

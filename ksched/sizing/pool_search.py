@@ -368,7 +368,7 @@ class PoolSearch:
 
 def _kind(replica: Replica) -> tuple[str, int]:
     """Return a key that is equal for replicas which can take each other's places."""
-    return replica.workload, id(replica.pod.info)
+    return replica.workload, id(replica.replaced().pod.info)
 
 
 def _worst(pending: Sequence[Pending]) -> list[Pending]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 
 from ksched.errors import InputError
@@ -19,7 +19,7 @@ from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.framework.plugin_watch import unknown_names_of, watching_plugins
 from ksched.objects import Node
 from ksched.objects.apis.policy import PodDisruptionBudget
-from ksched.objects.wellknown import DEFAULT_SCHEDULER, OS_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
@@ -29,12 +29,15 @@ from ksched.sizing.cluster import Replica, SizedCluster
 from ksched.sizing.drain_script import drain_flags
 from ksched.sizing.limits import named, obstacle
 from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon
+from ksched.sizing.platforms import PLATFORM_LABELS
 from ksched.sizing.pool_plan import PoolPlan, PoolPlanner
 from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
+from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, jobs_without_failure_policies
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.kubernetes.scheduler_names import with_profiles
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.remarks import remarks
 
@@ -45,12 +48,11 @@ _MANY_NODES = 1000
 """From this size on a search takes minutes, so its progress is also written to a log."""
 
 
-def profile_of(spec: RunSpec, copy: PrivateCopy | None = None) -> Profile:
-    """Load the profile that schedules a trace's pods, with a new copy of the user's plugins."""
+def profiles_of(spec: RunSpec, copy: PrivateCopy | None = None) -> tuple[Profile, ...]:
+    """Load the profiles of a run's policy, with a new copy of the user's plugins."""
     assert spec.scheduler is not None
     with (copy or PrivateCopy()).active():
-        configuration = spec.scheduler.load()
-    return configuration.profile(DEFAULT_SCHEDULER) or configuration.profiles[0]
+        return spec.scheduler.load().profiles
 
 
 def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str, kind: str | None) -> str | None:
@@ -67,7 +69,7 @@ def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str
     if others := sorted(options - {"scheduler", "kubernetes", "mode", "max_pods", "decisions"}):
         return f"{others[0]} applies only to a replay"
     for one in plan.selected:
-        if name := "an external scheduler" if one.external else needs_queue(profile_of(one)):
+        if name := "an external scheduler" if one.external else needs_queue(profiles_of(one)):
             return f"{name} runs only in a replay, as it does not place pods one by one"
     return None
 
@@ -98,19 +100,22 @@ def size_pools(
     of_plugins: list[str] = []
     with rare_collections():
         max_pods = plan.selected[0].config["replay"]["max_pods"]
-        cluster = SizedCluster(trace, drain=drain, max_pods=max_pods, keep=keep, release=release)
-        if survive == "zone" and len(set(cluster.zone_of.values()) - {""}) < 2:
-            hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
-            raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
+        cluster_of = lru_cache(maxsize=1)(
+            partial(SizedCluster, drain=drain, max_pods=max_pods, keep=keep, release=release)
+        )
         for policy, spec in specs.items():
+            profiles = profiles_of(spec)
+            cluster = cluster_of(with_profiles(trace, (profile.scheduler_name for profile in profiles)))
+            if survive == "zone" and len(set(cluster.zone_of.values()) - {""}) < 2:
+                hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
+                raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
             planner = _planner(cluster, policy, spec, seeds, survive, progress)
-            profile = profile_of(spec)
-            plugins = [plugin.record for plugin in profile.plugins()]
-            with unknown_names_of([profile]) as unknown, watching_plugins(plugins) as watch:
+            plugins = [plugin.record for profile in profiles for plugin in profile.plugins()]
+            with unknown_names_of(profiles) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
             of_plugins += watch.warnings(len(cluster.present))
-            of_plugins += unknown.warnings(partial(_known_names, trace, cluster, profile))
+            of_plugins += unknown.warnings(partial(_known_names, trace, cluster, profiles[0]))
             trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
             pending = {sum(sizes): count for sizes, count in trials}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}
@@ -121,6 +126,7 @@ def size_pools(
         *dict.fromkeys(of_plugins),
         *remarks(trace, "snapshot"),
         *_warnings(cluster, survive),
+        *_template_warnings(trace, cluster, cluster.replicas if survive else evicted),
         *_drain_warnings(evicted),
     )
     pending_now = sum(replica.node is None for replica in cluster.replicas)
@@ -136,7 +142,7 @@ def _planner(
 
     def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int) -> Packing:
         with PrivateCopy().active() as copy:
-            return Packing(cluster, profile_of(spec, copy), nodes, replicas, seed, tie_break)
+            return Packing(cluster, profiles_of(spec, copy), nodes, replicas, seed, tie_break)
 
     def show(text: str) -> None:
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
@@ -182,10 +188,10 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
         yield f"cordoned or unready nodes take no pods, and go unless they have a reason to stay: {named(cordoned)}"
     if cluster.drain and not any(isinstance(obj, PodDisruptionBudget) for obj in cluster.objects):
         yield "the dump has no PodDisruptionBudgets; if the cluster has some, use `ksched snapshot`"
-    if cluster.without_os:
+    for label, workloads in cluster.platforms.unselected.items():
         yield (
-            "the plan keeps pods on their operating system, but the scheduler would not; first give these a "
-            f"nodeSelector for {OS_LABEL}: {named(sorted(cluster.without_os))}"
+            f"the plan keeps pods on their {PLATFORM_LABELS[label]}, but the scheduler would not; first give these a "
+            f"nodeSelector for {label}: {named(sorted(workloads))}"
         )
     if survive == "zone" and (strict := list(_strictly_spread(cluster))):
         yield (
@@ -200,6 +206,28 @@ def _known_names(trace: Trace, cluster: SizedCluster, profile: Profile) -> Known
     for node in cluster.present.values():
         table.add_node(node)
     return trace_names(trace, "snapshot", table)
+
+
+def _template_warnings(trace: Trace, cluster: SizedCluster, replaced: Sequence[Replica]) -> Iterator[str]:
+    """Say where the replacements of pods are unknown, or differ from them."""
+    if trace.manifest.importer_version < CONTROLLERS_VERSION:
+        yield (
+            "ksched 0.6.0 or earlier imported this dump, so it lacks pod templates, Jobs' failure limits and scheduler "
+            "names, and evicted pods are assumed to return unchanged; import it again"
+        )
+    elif assumed := [replica.workload for replica in replaced if replica.pod.key in cluster.replacements.assumed]:
+        yield (
+            f"the dump lacks the controller or the revision of some pods, which are assumed to return unchanged: "
+            f"{named(assumed)}; `ksched snapshot` exports the controllers"
+        )
+    if jobs := jobs_without_failure_policies(trace):
+        yield (
+            "snapshots of ksched 0.6.0 or earlier lack podFailurePolicy and backoffLimitPerIndex, by which an eviction "
+            f"may fail a Job ({named(jobs)}); if this is one, take it again"
+        )
+    changed = [replica.workload for replica in cluster.replicas if replica.replaced().pod.spec is not replica.pod.spec]
+    if changed and not cluster.drain:
+        yield f"pods are placed as they are today, but their templates differ, which --drain counts: {named(changed)}"
 
 
 def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:

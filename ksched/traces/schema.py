@@ -328,7 +328,8 @@ PODS = TableSchema(
             "metadata",
             DICTIONARY,
             "JSON of a Kubernetes pod's namespace, labels, annotations and owner; also `static`, `unready` "
-            "(its phase) and the `allocations` of its device claims.",
+            "(its phase), `scheduler` (its schedulerName), `indexFailures` (earlier failures of its index in a Job) "
+            "and the `allocations` of its device claims.",
         ),
         Column(
             "containers",
@@ -369,6 +370,16 @@ OBJECTS = TableSchema(
     (
         Column("kind", DICTIONARY, "The object's kind.", nullable=False),
         Column("manifest", pa.utf8(), "JSON of the object. It exists throughout a replay.", nullable=False),
+    ),
+)
+
+CONTROLLERS = TableSchema(
+    "controllers",
+    "What decides how the evicted pods of a Kubernetes dump are replaced: their controllers with pod templates, "
+    "LimitRanges, ResourceQuotas, RuntimeClasses and PriorityClasses. A replay does not create these objects.",
+    (
+        Column("kind", DICTIONARY, "The object's kind.", nullable=False),
+        Column("manifest", pa.utf8(), "JSON of the object, with the fields that a snapshot keeps.", nullable=False),
     ),
 )
 
@@ -429,7 +440,19 @@ PROFILES = TableSchema(
 
 TABLES: dict[str, TableSchema] = {
     t.name: t
-    for t in (NODES, NODE_EVENTS, WORKLOADS, PODS, CONSTRAINTS, TEMPLATES, OBJECTS, USAGE, POD_EVENTS, PROFILES)
+    for t in (
+        NODES,
+        NODE_EVENTS,
+        WORKLOADS,
+        PODS,
+        CONSTRAINTS,
+        TEMPLATES,
+        OBJECTS,
+        CONTROLLERS,
+        USAGE,
+        POD_EVENTS,
+        PROFILES,
+    )
 }
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from copy import deepcopy
 from random import Random
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -14,6 +15,7 @@ _GROUPS = {
     "autoscaling/v2": ("HorizontalPodAutoscaler",),
     "resource.k8s.io/v1": ("DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"),
     "batch/v1": ("Job",),
+    "node.k8s.io/v1": ("RuntimeClass",),
     "policy/v1": ("PodDisruptionBudget",),
     "storage.k8s.io/v1": ("StorageClass", "CSINode"),
     "scheduling.k8s.io/v1": ("PriorityClass",),
@@ -103,14 +105,15 @@ class Dump:
     def deployment(self, name, nodes, cpu=100, namespace="shop", revision="7c9", labels=None, **spec):
         """Add a ReplicaSet with a pod on each of ``nodes``; None stands for a pending one."""
         labels, own = {"app": name, "pod-template-hash": revision, **(labels or {})}, f"{name}-{revision}"
-        self._owner("ReplicaSet", own, namespace, labels, len(nodes), ("Deployment", name))
         spec = {"containers": [container(cpu)], **spec}
+        self._owner("ReplicaSet", own, namespace, labels, len(nodes), ("Deployment", name), deepcopy(spec))
         for number, node in enumerate(nodes):
             self.pod(f"{own}-{number}", node, namespace, labels, ("ReplicaSet", own), **spec)
 
     def stateful_set(self, name, nodes, cpu=100, namespace="shop", key=ZONE, **spec):
         """Add pods whose volumes are tied to the label ``key`` of their nodes."""
-        self._owner("StatefulSet", name, namespace, {"app": name}, len(nodes))
+        template = {"containers": [container(cpu)], **deepcopy(spec)}
+        self._owner("StatefulSet", name, namespace, {"app": name}, len(nodes), spec=template)
         labels = {node["metadata"]["name"]: node["metadata"]["labels"] for node in self.every("Node")}
         for number, node in enumerate(nodes):
             pod, size = f"{name}-{number}", {"storage": "1Gi"}
@@ -138,6 +141,15 @@ class Dump:
             mounted = [{"name": "data", "persistentVolumeClaim": {"claimName": f"data-{pod}"}}]
             own = {"app": name, "statefulset.kubernetes.io/pod-name": pod}
             self.pod(pod, node, namespace, own, ("StatefulSet", name), [container(cpu)], volumes=mounted, **spec)
+
+    def controller(self, kind, name, nodes, running, template, **fields):
+        """Add a controller whose pods have the spec ``running``, and return it. ``fields`` go into its spec."""
+        self._owner(kind, name, "shop", {"app": name}, None if kind == "Job" else len(nodes), spec=template)
+        controller = self.items[-1]
+        controller["spec"] |= fields
+        for number, node in enumerate(nodes):
+            self.pod(f"{name}-{number}", node, "shop", {"app": name}, (kind, name), **deepcopy(running))
+        return controller
 
     def daemon_set(self, name, nodes, cpu=100, port=None, **spec):
         spec = {"containers": [container(cpu, port=port)], "tolerations": [{"operator": "Exists"}], **spec}

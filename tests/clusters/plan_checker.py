@@ -65,6 +65,16 @@ class PlanChecker:
         self.pods = {key_of(pod): pod for pod in pods if _app(pod) != "manager"}
         self.daemons = [item["spec"]["template"]["spec"] for item in dump.every("DaemonSet")]
         self.budgets = {item["metadata"]["name"]: item["spec"] for item in dump.every("PodDisruptionBudget")}
+        controllers = dump.every("ReplicaSet") + dump.every("StatefulSet")
+        self.templates = {_app(item): item["spec"]["template"]["spec"] for item in controllers}
+        if drain:
+            self.pods |= {key: self._replacement(pod) for key, pod in self.pods.items() if _home(pod) in self.removed}
+
+    def _replacement(self, pod):
+        """Return a pod with its controller's template. Containers that the template lacks are injected again."""
+        template = self.templates.get(_app(pod), pod["spec"])
+        containers = {item["name"]: item for item in pod["spec"]["containers"] + template["containers"]}
+        return {**pod, "spec": pod["spec"] | template | {"containers": [*containers.values()], "nodeName": _home(pod)}}
 
     def problems(self):
         """List everything that makes the plan unsafe, wasteful or impossible to carry out."""
@@ -74,14 +84,25 @@ class PlanChecker:
         if homeless:
             return [f"no node for {homeless}"]
         problems = [*self._check_nodes(), *self._check_capacity(), *self._check_pods(), *self._check_pools()]
+        problems += self._check_jobs()
         if self.drain and self.removed:
             problems += self._check_script()
         return problems
+
+    def _check_jobs(self):
+        for job in self.dump.every("Job"):
+            evicted = sum(_app(pod) == _app(job) and self.planned[key] != _home(pod) for key, pod in self.pods.items())
+            actions = [rule["action"] for rule in job["spec"].get("podFailurePolicy", {}).get("rules", ())]
+            retries = 0 if "FailJob" in actions else job["spec"]["backoffLimit"]
+            if evicted > retries and "Ignore" not in actions:
+                yield f"a Job fails: {key_of(job)}"
 
     def _is_immovable(self, pod):
         if not _home(pod):
             return False
         if _is_protected(pod) or not chooses(pod["spec"], self.labels[_home(pod)]):
+            return True
+        if "nodeName" in self.templates.get(_app(pod), ()):
             return True
         if self.drain and self._allowed_disruptions(_app(pod)) < 1:
             return True
@@ -96,6 +117,8 @@ class PlanChecker:
     def _must_stay(self, name):
         labels = self.labels[name]
         if labels.keys() & {*ROLES, SYSTEM_MODE} or _is_protected(self.nodes[name]):
+            return True
+        if any(self.templates.get(_app(pod), {}).get("nodeName") == name for pod in self.pods.values()):
             return True
         volumes = self.dump.every("PersistentVolume")
         if any(selects(volume["spec"]["nodeAffinity"]["required"], {HOST: name}) for volume in volumes):
@@ -123,7 +146,8 @@ class PlanChecker:
                 yield f"kept empty: {name}"
             # Only a constraint between pods can leave a pod without another node at any size.
             is_constrained = any(pod["spec"].keys() & {"affinity", "topologySpreadConstraints"} for pod in guests)
-            if not _is_usable(self.nodes[name]) and not is_constrained:
+            has_job = any(_app(pod) == "batch" for pod in guests)
+            if not _is_usable(self.nodes[name]) and not is_constrained and not has_job:
                 yield f"kept cordoned or unready: {name}"
 
     def _check_capacity(self):

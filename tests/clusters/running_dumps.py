@@ -6,7 +6,9 @@ from collections import Counter
 from random import Random
 
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, cordon, node_selector, spread
+from tests.clusters.reference import amount, requests
 
+ARCH = "kubernetes.io/arch"
 OS = "kubernetes.io/os"
 SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SCALE_DOWN_DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
@@ -48,7 +50,7 @@ def add_node_managers(dump, nodes, cpu=100):
         pod["metadata"]["ownerReferences"][0]["apiVersion"] = "longhorn.io/v1beta2"
 
 
-def running_dump(seed):
+def running_dump(seed, *, changed_templates=False):
     """Draw a cluster whose recorded placement satisfies all constraints."""
     draw = Random(seed)
     dump = Dump()
@@ -71,6 +73,8 @@ def running_dump(seed):
     dump.daemon_set("logs", [node["metadata"]["name"] for node in machines])
     _add_services(dump, draw, workers)
     _add_special_pods(dump, draw, workers)
+    if changed_templates:
+        add_changed_templates(dump, Random(f"templates {seed}"), workers)
     for node in machines[2 : len(workers)]:
         state = draw.random()
         if state < 0.08:
@@ -84,6 +88,49 @@ def running_dump(seed):
         for item in dump.items:
             item["metadata"]["creationTimestamp"] = "2026-03-01T00:00:00Z"
     return dump
+
+
+def on_disruption(action):
+    rule = {"action": action, "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]}
+    return {"podFailurePolicy": {"rules": [rule]}}
+
+
+def add_changed_templates(dump, draw, workers):
+    """Add controllers whose templates differ from their pods, and a Job that an eviction may fail."""
+    small = {"containers": [container(100)]}
+    for number in range(draw.randint(2, 4)):
+        app = f"changed{number}"
+        nodes = _draw_hosts(dump, draw, workers)
+        larger = {"containers": [container(draw.choice([600, 1200, 2400]))]}
+        injected = {"containers": [container(100), container(100, name="proxy")]}
+        changes = [
+            (small, larger),
+            (injected, larger),
+            (small, larger | {"nodeSelector": {"pool": "apps"}}),
+            (small, small | apart(app)),
+            (small, {"containers": [container(100, port=9000 + number)]}),
+            (small, small | {"nodeName": draw.choice(workers)}),
+        ]
+        if draw.random() < 0.5:
+            dump.controller("ReplicaSet", app, nodes, *draw.choice(changes))
+        else:
+            dump.controller("StatefulSet", app, nodes, *draw.choice(changes), updateStrategy={"type": "OnDelete"})
+    nodes = _draw_hosts(dump, draw, workers)
+    task = small | {"restartPolicy": "Never"}
+    limits = {"backoffLimit": draw.choice([0, 1, 6]), "parallelism": len(nodes), "manualSelector": True}
+    limits |= draw.choice([{}, {}, on_disruption("Ignore"), on_disruption("FailJob")])
+    dump.controller("Job", "batch", nodes, task, task, **limits)
+
+
+def _draw_hosts(dump, draw, workers):
+    """Draw up to three nodes that have room for a small pod."""
+    free = Counter(
+        {node["metadata"]["name"]: amount(node["status"]["allocatable"]["cpu"]) for node in dump.every("Node")}
+    )
+    for pod in dump.every("Pod"):
+        free[pod["spec"].get("nodeName")] -= requests(pod["spec"])["cpu"]
+    hosts = [node for node in workers if free[node] >= amount("200m")]
+    return draw.sample(hosts, min(draw.randint(1, 3), len(hosts)))
 
 
 def _add_special_pools(dump, draw, zones):

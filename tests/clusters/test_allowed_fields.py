@@ -76,8 +76,8 @@ ISCSIPersistentVolumeSource iqn
 ISCSIVolumeSource iqn
 ImageVolumeSource reference
 JobCondition reason status type
-JobSpec completionMode
-JobStatus completedIndexes
+JobSpec completionMode podReplacementPolicy
+JobStatus completedIndexes failedIndexes
 LabelSelector matchLabels
 LabelSelectorRequirement key operator values
 LimitRangeItem type
@@ -101,6 +101,9 @@ PodAffinityTerm matchLabelKeys mismatchLabelKeys namespaces topologyKey
 PodCondition reason status type
 PodDisruptionBudgetSpec maxUnavailable minAvailable unhealthyPodEvictionPolicy
 PodExtendedResourceClaimStatus resourceClaimName
+PodFailurePolicyOnExitCodesRequirement containerName operator
+PodFailurePolicyOnPodConditionsPattern status type
+PodFailurePolicyRule action
 PodOS name
 PodResourceClaim name resourceClaimName resourceClaimTemplateName
 PodResourceClaimStatus name resourceClaimName

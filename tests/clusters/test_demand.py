@@ -137,7 +137,7 @@ def test_other_dropped_constraints_mark_their_nodes(tmp_path):
     dump.pod("packed", "apps-2", schedulerName="gke.io/optimize-utilization-scheduler")
     assert unmodelled_constraints(stored(dump.without("PersistentVolume"), tmp_path)) == {
         "apps-0": "the volumes of pod shop/db-0 (PersistentVolumes are missing)",
-        "apps-1": "the scheduler volcano of pod shop/batch (not modelled)",
+        "apps-1": "the scheduler volcano of pod shop/batch (the policy has no such profile)",
     }
 
 

@@ -7,7 +7,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.experiments.given_policy import given_policy
-from ksched.features.consolidation.staying import RULES
+from ksched.features.consolidation.reasons import RULES
 from ksched.framework import TieBreak
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import Node, Pod
@@ -65,7 +65,7 @@ def test_the_search_places_pods_as_a_replay_does(tmp_path, seed):
     path, policy = random_dump(seed).write(tmp_path), POLICIES[seed % 3]
     cluster = SizedCluster(ksched.load_trace(path), drain=False, max_pods=110, release=RULES)
     nodes = [node for pool in cluster.pools for node in pool.nodes]
-    packing = Packing(cluster, given_policy(policy).load().profiles[0], nodes, cluster.replicas, 1, TieBreak.NAME)
+    packing = Packing(cluster, given_policy(policy).load().profiles, nodes, cluster.replicas, 1, TieBreak.NAME)
     assert packing.placement() == replayed(path, policy, **BY_NAME)
 
 

@@ -17,7 +17,17 @@ from tests.clusters.running_dumps import SAFE_TO_EVICT, annotate, running_dump
 @pytest.mark.sample(3)
 @pytest.mark.parametrize(("seed", "drain"), [(seed, drain) for seed in range(200) for drain in (False, True)])
 def test_every_plan_is_safe_in_any_order_of_the_file(tmp_path, seed, drain):
-    dump = running_dump(seed)
+    check_plan(running_dump(seed), tmp_path, seed, drain=drain)
+
+
+@pytest.mark.slow
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("seed", range(200))
+def test_every_drain_is_safe_with_changed_templates(tmp_path, seed):
+    check_plan(running_dump(seed, changed_templates=True), tmp_path, seed, drain=True)
+
+
+def check_plan(dump, tmp_path, seed, *, drain):
     policy = ("default", "MostAllocated")[seed % 2]
     plan = ksched.capacity([policy], dump.write(tmp_path), drain=drain, progress=False)
     answer = plan.answers[policy]
@@ -38,7 +48,7 @@ def test_every_plan_is_safe_in_any_order_of_the_file(tmp_path, seed, drain):
     ("kind", "change", "problem"),
     [
         ("Pod", lambda pod: annotate(pod, SAFE_TO_EVICT, "false"), "must stay"),
-        ("Pod", lambda pod: pod["spec"].update(containers=[container(1000)]), "lacks cpu"),
+        ("ReplicaSet", lambda item: item["spec"]["template"]["spec"].update(containers=[container(1000)]), "lacks cpu"),
         ("Pod", lambda pod: pod["spec"].update(apart("web")), "anti-affinity"),
         ("Pod", lambda pod: pod["spec"].update(spread("web", HOST)), "budget refuses"),
         ("Node", cordon, "kept cordoned"),

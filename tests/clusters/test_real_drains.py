@@ -6,6 +6,8 @@ import os
 import subprocess
 import time
 from contextlib import suppress
+from functools import partial
+from random import Random
 
 import pytest
 
@@ -13,12 +15,13 @@ from ksched.cluster.apiserver.errors import ApiError
 from ksched.conformance.control_plane import CONTROLLERS, PROGRAMS, ControlPlane
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, spread
 from tests.clusters.plan_checker import read_rows
-from tests.clusters.running_dumps import DO_NOT_DISRUPT, ROLES, SCRATCH
+from tests.clusters.running_dumps import DO_NOT_DISRUPT, ROLES, SCRATCH, add_changed_templates
 from tests.clusters.test_real_scheduler import APPS, PODS, command, workload
 
 NODES = "/api/v1/nodes"
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 DEVICES = "/apis/resource.k8s.io/v1"
+JOBS = "/apis/batch/v1/namespaces/default/jobs"
 MERGE = "application/merge-patch+json"
 RUNNING = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
 
@@ -51,6 +54,17 @@ class Cluster:
         self.replicas += replicas
         self.wait(self.is_healthy)
 
+    def load(self, dump):
+        """Create the pods of a dump on their nodes, and then the controllers, which adopt them."""
+        paths = {"Pod": PODS, "ReplicaSet": f"{APPS}/replicasets", "StatefulSet": f"{APPS}/statefulsets", "Job": JOBS}
+        self.replicas += len(dump.every("Pod"))
+        for kind, path in paths.items():
+            for item in dump.every(kind):
+                metadata = {key: item["metadata"][key] for key in ("name", "labels")}
+                self.plane.request("POST", path, {"metadata": metadata, "spec": item["spec"]})
+            self.wait(self.is_healthy)
+        self.wait(lambda: all("ownerReferences" in pod["metadata"] for pod in self.items(PODS)))
+
     def is_healthy(self):
         nodes = {node["metadata"]["name"] for node in self.items(NODES)}
         pods = [pod for pod in self.items(PODS) if pod["spec"].get("nodeName") in nodes]
@@ -67,6 +81,7 @@ class Cluster:
                 path = f"{PODS}/{pod['metadata']['name']}"
                 with suppress(ApiError):  # the pod may be gone by now
                     if "deletionTimestamp" in pod["metadata"]:
+                        self.plane.request("PATCH", f"{path}/status", {"status": {"phase": "Failed"}}, MERGE)
                         self.plane.request("DELETE", f"{path}?gracePeriodSeconds=0")
                     elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
                         self.plane.request("PATCH", f"{path}/status", RUNNING, MERGE)
@@ -114,16 +129,31 @@ def device_claims(cluster):
     cluster.deploy("llm", 6, 500, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "llm"}])
 
 
+def changed_templates(seed, cluster):
+    dump = Dump()
+    cluster.pool("apps", 8)
+    add_changed_templates(dump, Random(seed), dump.pool("apps", 8))
+    cluster.load(dump)
+    cluster.deploy("web", 8, 700)
+
+
 @pytest.mark.release
 @pytest.mark.needs("kubectl", *PROGRAMS)
 @pytest.mark.parametrize(
     ("build", "most"),
-    [(services_in_zones, 6), (pool_migration, 2), (protected_pods, 2), (spread_over_hosts, 2), (device_claims, 3)],
+    [
+        (services_in_zones, 6),
+        (pool_migration, 2),
+        (protected_pods, 2),
+        (spread_over_hosts, 2),
+        (device_claims, 3),
+        *(pytest.param(partial(changed_templates, seed), 7, id=f"changed_templates-{seed}") for seed in range(5)),
+    ],
 )
 def test_kubectl_carries_out_the_plan(tmp_path, build, most):
     with ControlPlane(tmp_path / "plane") as plane:
         plane.start_scheduler()
-        plane.start_controller_manager([*CONTROLLERS, "daemonset"])
+        plane.start_controller_manager([*CONTROLLERS, "daemonset", "statefulset", "job"])
         cluster = Cluster(plane)
         build(cluster)
         cluster.wait(cluster.is_healthy)
@@ -141,3 +171,4 @@ def test_kubectl_carries_out_the_plan(tmp_path, build, most):
         assert script.returncode == 0
         assert {node["metadata"]["name"] for node in cluster.items(NODES)} == kept
         cluster.wait(cluster.is_healthy)
+        assert not [job["status"] for job in cluster.items(JOBS) if job["status"].get("conditions")]

@@ -12,6 +12,7 @@ from ksched.features.consolidation.staying import StayRules
 from ksched.objects.daemons import belongs_to_node
 from ksched.runs.feature import Feature
 from ksched.runs.recording.recorder import Recorder
+from ksched.runs.source import scheduled_trace
 from ksched.traces.kubernetes.recorded import is_cluster, workload_titles
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pools import NodePools
@@ -36,7 +37,7 @@ class ConsolidationFeature(Feature[None]):
         self._table = cluster.scheduler.cache.table
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        trace = self.setup.trace()
+        trace = scheduled_trace(self.setup)
         pools = NodePools(trace.tables())
         rows = {name: row for row, node in enumerate(pools.rows) for name in node_names(node)}
         zones = {name: pools.zones[row] for name, row in rows.items()}
@@ -63,6 +64,8 @@ class ConsolidationFeature(Feature[None]):
             "removable": [name not in staying for name in present],
             "replicas": [now[name] for name in present],
             "recorded_replicas": [before[name] for name in present],
+            "rule": [staying[name].rule if name in staying else "" for name in present],
+            "reason": [staying[name].text if name in staying else "" for name in present],
         }
         spread = [
             (title, len(was), *_concentration(placed[name], zones), *_concentration(filter(None, was), zones))

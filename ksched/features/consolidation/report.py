@@ -8,6 +8,7 @@ from typing import Any
 import pandas as pd
 
 from ksched.common.nouns import count
+from ksched.features.consolidation.reasons import Reason, explain_reasons
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import metric
@@ -20,7 +21,7 @@ _WHOLLY = (("services_on_one_node", "node", "on one node"), ("services_in_one_zo
 
 @metric("nodes_freed", title="Nodes freed", unit="nodes", better="higher")
 def nodes_freed(run: RunTables) -> float:
-    """Nodes that end up with only DaemonSet and static pods, apart from the control plane. Defined for a snapshot of a
+    """Nodes that end up with only DaemonSet and static pods, and that no rule keeps. Defined for a snapshot of a
     Kubernetes cluster, as are the next five."""
     nodes = run.optional("node_replicas")
     return math.nan if nodes is None else float((nodes["removable"] & (nodes["replicas"] == 0)).sum())
@@ -123,6 +124,7 @@ def finding(comparison: Comparison) -> str | None:
     sentences = [f"{'; '.join(clauses)}."]
     if idle := int((nodes["removable"] & (nodes["recorded_replicas"] == 0)).sum()):
         sentences.append(f"{count(idle, 'node', ',')} had no replica in the snapshot.")
+    sentences += _staying_nodes(comparison, workload, order)
     prices = [
         f"{values(order[0], f'service_{domain}_share').mean():.0f}% {place} ({before:.0f}% in the snapshot)"
         for domain, place in (("node", "of its replicas on one node"), ("zone", "in one zone"))
@@ -133,6 +135,20 @@ def finding(comparison: Comparison) -> str | None:
         if (own := values(order[0], name)).max() > (before := _wholly(tables, domain, "recorded_")):
             sentences.append(f"Services with all replicas {place}: {_span(own)} instead of {before:,.0f}.")
     return " ".join([*sentences, "All pods are scheduled afresh; `ksched capacity` finds how few nodes suffice."])
+
+
+def _staying_nodes(comparison: Comparison, workload: str, policies: list[str]) -> list[str]:
+    """Say why nodes do not count as freed. A reason that holds only under some policies names them."""
+    holders: dict[str, list[str]] = {}
+    for policy in policies:
+        nodes = comparison.tables(comparison.runs[workload][policy][0]).optional("node_replicas")
+        if nodes is None or "rule" not in nodes:  # results of earlier releases lack the reasons
+            continue
+        rows = nodes.loc[~nodes["removable"], ["node", "rule", "reason"]].dropna().itertuples(index=False)
+        reasons = {node: Reason(rule, text) for node, rule, text in rows}
+        for sentence in explain_reasons(reasons, "ksched capacity --release"):
+            holders.setdefault(sentence, []).append(policy)
+    return [text if own == policies else f"Under {listed(own)}: {text}" for text, own in holders.items()]
 
 
 def _span(values: pd.Series[float]) -> str:

@@ -4,11 +4,27 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from itertools import chain
 
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.features.consolidation.conflicts import conflicts
+from ksched.features.consolidation.reasons import (
+    CONTROL_PLANE,
+    DAEMON_SET,
+    KEPT,
+    LOCAL_VOLUME,
+    PROTECTED,
+    RULES,
+    SCRATCH_DATA,
+    SYSTEM_POOL,
+    UNEXPLAINED,
+    UNMANAGED,
+    UNMODELLED,
+    VIRTUAL,
+    Reason,
+)
+from ksched.features.consolidation.replacements import replacements_of
 from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.daemons import DaemonNodes
@@ -23,45 +39,19 @@ from ksched.objects.protection import (
 from ksched.objects.resources import PODS
 from ksched.traces.kubernetes import vendor_labels
 from ksched.traces.kubernetes.machines import is_virtual
-from ksched.traces.kubernetes.recorded import daemons, origins_of, recorded_objects, unmodelled_constraints
+from ksched.traces.kubernetes.recorded import (
+    daemons,
+    origins_of,
+    recorded_nodes,
+    recorded_objects,
+    unmodelled_constraints,
+)
 from ksched.traces.kubernetes.reduction import selected_labels
 from ksched.traces.kubernetes.vendor_labels import has_mark
 from ksched.traces.pools import is_cordoned, lasting_taints, pool_label
 from ksched.traces.trace import Trace
 
-KEPT = "kept"
-CONTROL_PLANE = "control-plane"
-VIRTUAL = "virtual"
-SYSTEM_POOL = "system-pool"
-LOCAL_VOLUME = "local-volume"
-PROTECTED = "protected"
-UNMANAGED = "unmanaged-pod"
-SCRATCH_DATA = "scratch-data"
-UNEXPLAINED = "unexplained"
-UNMODELLED = "unmodelled"
-DAEMON_SET = "daemon-set"
-RULES = (
-    CONTROL_PLANE,
-    VIRTUAL,
-    SYSTEM_POOL,
-    LOCAL_VOLUME,
-    PROTECTED,
-    UNMANAGED,
-    SCRATCH_DATA,
-    UNEXPLAINED,
-    UNMODELLED,
-    DAEMON_SET,
-)
-"""The rules that the user can switch off by name."""
 _WIDE_DOMAINS = ("/zone", "/region")
-
-
-class Reason(NamedTuple):
-    """The rule by which a node stays, a phrase that names the cause, and the key of the pod that stays with it."""
-
-    rule: str
-    text: str
-    pod: str | None = None
 
 
 class StayRules:
@@ -98,11 +88,10 @@ class StayRules:
         self._released = self._named(release, "release", RULES)
         self._released_rules = set(release)
         self._pods: dict[str, list[Pod]] = {name: [] for name in self._nodes}
-        names = dict(zip(trace.nodes["node_id"].to_pylist(), trace.nodes["name"].to_pylist(), strict=True))
-        recorded = trace.pods["node_id"].to_pylist()
+        recorded = recorded_nodes(trace)
         for row, pod in pods:
-            if names.get(recorded[row]) in self._pods:
-                self._pods[names[recorded[row]]].append(pod)
+            if (name := recorded[row]) in self._pods:
+                self._pods[name].append(pod)
         self._hosts: dict[Reason, list[str]] = defaultdict(list)
         """Sets of nodes of which one has to stay."""
         self._daemon_requests: dict[str, Counter[str]] = defaultdict(Counter)
@@ -115,10 +104,11 @@ class StayRules:
         self._hosts[Reason(SYSTEM_POOL, "the system pool, which cannot be empty")] = system
         self._reasons: dict[str, list[Reason]] = {}
         self.rejected: set[str] = set()
-        for name, reason in (*self._of_nodes(), *self._of_volumes(), *self._of_pods(), *self._of_dropped_fields()):
+        sources = self._of_nodes(), self._of_volumes(), self._of_pods(), self._of_dropped_fields()
+        for name, reason in chain(*sources, replacements_of(trace).reasons):
             if reason.rule == UNEXPLAINED and reason.pod:
                 self.rejected.add(reason.pod)
-            if self._applies(name, reason):
+            if name in self._nodes and self._applies(name, reason):
                 self._reasons.setdefault(name, []).append(reason)
 
     def reasons(self, leaving: Sequence[str] = ()) -> dict[str, Reason]:

@@ -5,9 +5,11 @@ recorded:
       node: [text, "Name."]
       pool: [text, "Its pool."]
       zone: [text, "Its zone; empty if it has none."]
-      removable: [bool, "False for a node of the control plane."]
+      removable: [bool, "False for a node that a rule keeps."]
       replicas: [int64, "Pods on it at the end of the run, without DaemonSet and static pods."]
       recorded_replicas: [int64, "The same in the snapshot."]
+      rule: [text, "The rule that keeps it, as in `ksched capacity`; empty if none does."]
+      reason: [text, "The pod, volume or role because of which it stays."]
   service_spread:
     row: "One row for each service, such as a Deployment. Requires the same."
     columns:

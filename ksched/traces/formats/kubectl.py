@@ -25,13 +25,16 @@ from ksched.objects import (
     UnknownFieldWarning,
 )
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
+from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.machinery.meta import condition_of
 from ksched.objects.manifests import no_collections, objects_in
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNING
 from ksched.traces.formats.raw_files import file_format, named_files, stem
 from ksched.traces.known_files import dump_files_in, is_pipe
+from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, seconds
+from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, controller_manifests
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
 from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.dump_files import DumpFiles
@@ -52,7 +55,8 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     """Read the objects of a dump, and note in ``record`` those that cannot be read."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
-        objects = objects_in(dump.documents(), None, also=[HorizontalPodAutoscaler], ignored=KUEUE_CONFIGURATION)
+        also = [HorizontalPodAutoscaler, *OF_ADMISSION]
+        objects = objects_in(dump.documents(), None, also=also, ignored=KUEUE_CONFIGURATION)
     for manifest in dump.queues:
         try:
             record.objects.add(manifest)
@@ -154,6 +158,7 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
     for node, details in devices.node_details():
         record.node_details[node] |= details
     kept = [pod for pod in pods if not _reason_to_drop(pod)]
+    record.controllers = list(controller_manifests(objects, kept))
     warn_of_missing_requests(record, kept)
     warn_of_autoscalers(record, kept)
     if not kept:
@@ -172,6 +177,7 @@ def import_dump(paths: Sequence[Path], name: str | None = None) -> Trace:
         "changes": {SURVIVORS: 1},
         "replay_mode": "snapshot",
         "importer": __name__,
+        "importer_version": CONTROLLERS_VERSION,
         "source_files": tuple(dump.sources),
     }
     return record.trace([(node, {}) for node in nodes], name=name or dump_name(paths), manifest=facts)
@@ -203,6 +209,8 @@ def _add_pod(record: ClusterRecord, devices: DeviceClaims, pod: Pod, manifest: J
     """Add a pod with what its status says: its readiness, the resources that it holds, and its devices."""
     count_resize(pod, manifest)
     state = _health(pod)
+    if failures := pod.metadata.annotations.get(INDEX_FAILURES):
+        state["indexFailures"] = failures
     claims: list[Json] = []
     try:
         claims, allocations = devices.convert(pod, manifest)

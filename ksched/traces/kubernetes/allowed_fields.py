@@ -66,8 +66,10 @@ DISRUPTION_ANNOTATIONS = (
     "karpenter.sh/do-not-evict",
 )
 """The annotations that say whether a pod may be evicted or a node removed."""
+INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
 ANNOTATIONS = (
     *DISRUPTION_ANNOTATIONS,
+    INDEX_FAILURES,
     *(f"alibabacloud.com/gpu-{name}" for name in ("card-model", "count", "index", "milli")),
     "batch.kubernetes.io/job-completion-index",
     "cluster-autoscaler.kubernetes.io/pod-scale-up-delay",
@@ -242,9 +244,14 @@ _POD_STATUS = _fields(
     resources=_RESOURCES,
 )
 _POD_TEMPLATE = _fields(metadata=_METADATA, spec=_POD_SPEC)
+_FAILURE_RULE = _fields(
+    "action", onExitCodes=_fields("containerName operator values"), onPodConditions=_fields("type status")
+)
 _WORKLOAD_SPEC = _fields(
     "replicas minReadySeconds paused podManagementPolicy serviceName "
-    "activeDeadlineSeconds backoffLimit completionMode completions manualSelector parallelism suspend",
+    "activeDeadlineSeconds backoffLimit completionMode completions manualSelector parallelism suspend "
+    "backoffLimitPerIndex maxFailedIndexes podReplacementPolicy",
+    podFailurePolicy=_fields(rules=_FAILURE_RULE),
     ordinals=_fields("start"),
     selector=_SELECTOR,
     template=_POD_TEMPLATE,
@@ -253,7 +260,8 @@ _WORKLOAD_SPEC = _fields(
 )
 _WORKLOAD_STATUS = _fields(
     "replicas availableReplicas readyReplicas updatedReplicas collisionCount currentRevision updateRevision "
-    "observedGeneration active failed succeeded completedIndexes startTime completionTime",
+    "currentReplicas observedGeneration "
+    "active failed succeeded completedIndexes failedIndexes startTime completionTime",
     conditions=_CONDITION,
 )
 _REFERENCE = _fields("apiVersion kind name")

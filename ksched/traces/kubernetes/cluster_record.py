@@ -20,7 +20,7 @@ from ksched.errors import InputError
 from ksched.objects import Node, Pod
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
 from ksched.objects.manifests import parse
-from ksched.objects.wellknown import DEFAULT_NAMESPACE
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER
 from ksched.traces.build import table_of
 from ksched.traces.jobs.from_jobs import from_jobs
 from ksched.traces.jobs.job_rows import NO_START
@@ -35,6 +35,7 @@ from ksched.traces.kubernetes.queue_configuration import QueueUse
 from ksched.traces.kubernetes.recorded import KUBERNETES_KIND, NEVER_ADMITTED
 from ksched.traces.kubernetes.reduction import (
     CLAIM,
+    SCHEDULER,
     Json,
     at,
     canonical,
@@ -45,6 +46,7 @@ from ksched.traces.kubernetes.reduction import (
 )
 from ksched.traces.rows import Rows
 from ksched.traces.schema import (
+    CONTROLLERS,
     EXTENDED,
     NODE_EVENTS,
     OBJECTS,
@@ -139,6 +141,7 @@ class ClusterRecord:
         self.files: Mapping[tuple[str, str, str], str] = {}
         """By kind, namespace and name, the files of nodes and pods. Nodes are in the default namespace."""
         self.device_objects: list[Json] = []
+        self.controllers: list[Json] = []
         self.never_admitted: set[str] = set()
         """The names of the jobs that a warning reports as never admitted."""
         self._keep_selectors = keep_selectors
@@ -166,6 +169,9 @@ class ClusterRecord:
         spec = reduced_spec(manifest["spec"])
         if claims:
             spec["resourceClaims"] = list(claims)
+        scheduler = manifest["spec"].get("schedulerName") or DEFAULT_SCHEDULER
+        if scheduler != DEFAULT_SCHEDULER and at(metadata, "owner.kind") not in NODE_BOUND:
+            metadata[SCHEDULER] = scheduler
         node = given.get("nodeName")
         if at(metadata, "owner.kind") in NODE_BOUND:
             spec, node = unpinned(spec), target_node(given)
@@ -435,8 +441,9 @@ class _Builder:
             objects += self._objects.kueue.replayable(
                 QueueUse.of(jobs), self._record.warn, trace.manifest.epoch_unix_us
             )
-        columns = {"kind": [obj["kind"] for obj in objects], "manifest": list(map(canonical, objects))}
-        tables["objects"] = table_of(OBJECTS, columns)
+        for schema, rows in ((OBJECTS, objects), (CONTROLLERS, self._record.controllers)):
+            columns = {"kind": [obj["kind"] for obj in rows], "manifest": list(map(canonical, rows))}
+            tables[schema.name] = table_of(schema, columns)
         changes = {why: count for why, count in trace.manifest.changes.items() if why not in (UNKNOWN_RUN, NO_START)}
         warnings = tuple(self._record.warnings.values())
         notes = (*trace.manifest.notes, *(warning.note for warning in warnings))

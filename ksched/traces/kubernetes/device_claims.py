@@ -29,7 +29,7 @@ from ksched.traces.nodes import device_pool
 
 _FIRST_MINOR = 34
 """The first Kubernetes whose default profile has DynamicResources."""
-_EXTENDED_CLAIM = "extended-resources"
+EXTENDED_CLAIM = "extended-resources"
 
 
 class UnusableClaims(Exception):
@@ -106,7 +106,7 @@ class DeviceClaims:
                 claim = ResourceClaim(spec=template.spec.spec)
             yield wanted.name or "", _required(claim, pod), bool(wanted.resource_claim_name)
         if name := at(pod.status.extended_resource_claim_status, "resourceClaimName"):
-            yield _EXTENDED_CLAIM, _required(self._claims.get((namespace, name)), pod), False
+            yield EXTENDED_CLAIM, _required(self._claims.get((namespace, name)), pod), False
 
     def _check(self, spec: ResourceClaimSpec) -> None:
         """Evaluate a claim's selectors on every device, as a search may, and note the classes that it uses."""

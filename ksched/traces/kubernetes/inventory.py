@@ -21,7 +21,7 @@ _PER_POD_LABELS = ("controller-revision-hash", "statefulset.kubernetes.io/pod-na
 EXPORT = (
     "use `ksched snapshot`, or: kubectl get nodes,pods,namespaces,services,replicasets,statefulsets,daemonsets,"
     "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes,"
-    "horizontalpodautoscalers -A -o json > cluster.json"
+    "horizontalpodautoscalers,jobs,limitranges,resourcequotas,runtimeclasses -A -o json > cluster.json"
 )
 """How to get a whole dump. It names every kind, since the new file replaces the old one."""
 

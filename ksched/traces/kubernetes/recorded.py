@@ -23,7 +23,7 @@ from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, recorded_owner, recorded_uid
 from ksched.traces.kubernetes.queue_lifetimes import move_absences
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, GroupKind
-from ksched.traces.kubernetes.reduction import at
+from ksched.traces.kubernetes.reduction import SCHEDULER, at
 from ksched.traces.specs import object_name, shapes_of
 from ksched.traces.times import daemon_rows, first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, workload_rows
@@ -32,6 +32,8 @@ KUBERNETES_KIND = "kubernetes_kind"
 """The key in ``workloads.source_meta`` of the kind that a workload had in its cluster."""
 NEVER_ADMITTED = "never_admitted"
 """The key there that marks a job which its cluster never admitted."""
+_SCORING_PROFILES = ("gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler")
+"""Vendors' names for kube-scheduler with its usual filters."""
 
 
 def is_cluster(trace: Trace) -> bool:
@@ -55,7 +57,26 @@ def unmodelled_constraints(trace: Trace) -> dict[str, str]:
     for row in trace.nodes.select(["name", "details"]).to_pylist():
         if constraint := json.loads(row["details"] or "{}").get("unmodelled"):
             constraints[row["name"]] = constraint
+    nodes = recorded_nodes(trace)
+    for row, name in named_schedulers(trace).items():
+        if name not in _SCORING_PROFILES and (node := nodes[row]) and node not in constraints:
+            pod = f"{origins_of(trace).metadata(row).get('namespace')}/{trace.pods['name'][row].as_py()}"
+            constraints[node] = f"the scheduler {name} of pod {pod} (the policy has no such profile)"
     return constraints
+
+
+def recorded_nodes(trace: Trace) -> list[str | None]:
+    """List the name of the node of each row of ``pods``."""
+    names = dict(zip(trace.nodes["node_id"].to_pylist(), trace.nodes["name"].to_pylist(), strict=True))
+    return list(map(names.get, trace.pods["node_id"].to_pylist()))
+
+
+def named_schedulers(trace: Trace) -> dict[int, str]:
+    """Return, by row of ``pods``, the scheduler that a pod named in its cluster and does not name in a replay."""
+    origins = origins_of(trace)
+    codes, rows = np.unique(origins.code, return_index=True)
+    names = {code: origins.metadata(row).get(SCHEDULER) for code, row in zip(codes.tolist(), rows, strict=True)}
+    return {row: name for row, code in enumerate(origins.code.tolist()) if (name := names[code])}
 
 
 @per_trace

@@ -19,6 +19,8 @@ from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION
 
 Json = dict[str, Any]
 CLAIM = "persistentVolumeClaim"
+SCHEDULER = "scheduler"
+"""The key in the column ``metadata`` of a schedulerName other than the default."""
 CONTAINER_FIELDS = ("containers", "initContainers", "overhead", "resources")
 """The fields of a spec that go into the column ``containers``. The others go into a template."""
 _SPEC_FIELDS = (
@@ -60,8 +62,6 @@ KINDS = frozenset(_OBJECT_FIELDS)
 """The kinds beside nodes and pods that every import reads."""
 _OBJECT_FIELDS["HorizontalPodAutoscaler"] = ("spec",)  # only of a dump: a history has the pods that it added
 _OBJECT_FIELDS |= {kind: ("spec", "value", "status.fairSharing") for _, kind in KUEUE_CONFIGURATION}
-_SCORING_PROFILES = ("gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler")
-"""Vendors' names for kube-scheduler with its usual filters."""
 _OBJECT_ANNOTATIONS = ("storageclass.kubernetes.io/is-default-class", "volume.beta.kubernetes.io/storage-class")
 
 
@@ -146,7 +146,7 @@ def has_restricting_volumes(spec: Mapping[str, Any]) -> bool:
 
 
 def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
-    """Yield a warning for each field of a pod that kube-scheduler acts on and a trace does not keep.
+    """Yield a warning for each field of a pod that kube-scheduler acts on and a replay may not.
 
     It comes with a name for the field if that may restrict the pod's nodes, and not only the time of its start.
     """
@@ -158,8 +158,7 @@ def dropped_fields(pod: Mapping[str, Any]) -> Iterator[tuple[str, str | None]]:
     if spec.get("schedulingGates"):
         yield "scheduling gates are left out: gated pods ask for a node at once", None
     if (name := spec.get("schedulerName") or DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
-        constraint = None if name in _SCORING_PROFILES else f"the scheduler {name}"
-        yield f"schedulerName {name} is left out: the policy under test places these pods too", constraint
+        yield f"schedulerName {name} is left out under a policy that has no profile of that name", None
     if spec.get("schedulingGroup") or spec.get("workloadRef") or POD_GROUP_LABEL in (at(pod, "metadata.labels") or ()):
         yield "pod groups are left out: their members are scheduled one by one", None
 

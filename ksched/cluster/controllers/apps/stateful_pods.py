@@ -44,6 +44,17 @@ def ordinals(stateful_set: StatefulSet) -> range:
     return range(start, start + (stateful_set.spec.replicas or 0))
 
 
+def is_below_partition(stateful_set: StatefulSet, number: int) -> bool:
+    """Return whether a new pod of this ordinal comes from the current revision instead of the updated one."""
+    strategy = stateful_set.spec.update_strategy
+    kept = 0
+    if strategy is not None and strategy.rolling_update is not None:
+        kept = strategy.rolling_update.partition or 0
+    elif strategy is not None and strategy.type == "RollingUpdate":
+        kept = stateful_set.status.current_replicas or 0
+    return number < ordinals(stateful_set).start + kept
+
+
 def revision(pod: Pod) -> str:
     """Return the name of the revision that the pod was made from."""
     return pod.metadata.labels.get(REVISION_LABEL, "")

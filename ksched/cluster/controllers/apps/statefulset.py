@@ -13,6 +13,7 @@ from ksched.cluster.controllers.apps.stateful_pods import (
     COMPONENT,
     Claims,
     corrected,
+    is_below_partition,
     is_member,
     new_pod,
     ordinal,
@@ -142,20 +143,15 @@ class StatefulSetController(Controller):
         """Separate desired from surplus pods, and build the missing ones."""
         wanted = ordinals(sync.set)
         known = {ordinal(pod): pod for pod in pods}
-        sync.replicas = [known.get(number) or self._new_pod(sync, number, wanted.start) for number in wanted]
+        sync.replicas = [known.get(number) or self._new_pod(sync, number) for number in wanted]
         surplus = sorted((number for number in known if number >= 0 and number not in wanted), reverse=True)
         sync.surplus = [known[number] for number in surplus]
         in_order = (*sync.replicas, *reversed(sync.surplus))
         sync.first_missing = next((pod for pod in in_order if self._is_missing(sync.set, pod)), None)
 
-    def _new_pod(self, sync: _Sync, number: int, start: int) -> Pod:
+    def _new_pod(self, sync: _Sync, number: int) -> Pod:
         """Return a pod of the old template below the partition, else of the new one."""
-        strategy, keep = sync.set.spec.update_strategy, 0
-        if strategy is not None and strategy.rolling_update is not None:
-            keep = strategy.rolling_update.partition or 0
-        elif strategy is not None and strategy.type == "RollingUpdate":
-            keep = sync.set.status.current_replicas or 0
-        source = sync.current if number < start + keep else sync.update
+        source = sync.current if is_below_partition(sync.set, number) else sync.update
         template = sync.set.spec.template if source is sync.update else template_of(source)
         return new_pod(sync.set, template, source.name, number)
 

@@ -1,0 +1,58 @@
+"""The rules by which a node of a dump stays, and their wording in the answers of ``capacity`` and ``compare``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+KEPT = "kept"
+CONTROL_PLANE = "control-plane"
+VIRTUAL = "virtual"
+SYSTEM_POOL = "system-pool"
+LOCAL_VOLUME = "local-volume"
+PROTECTED = "protected"
+UNMANAGED = "unmanaged-pod"
+SCRATCH_DATA = "scratch-data"
+NO_REPLACEMENT = "no-replacement"
+JOB_FAILURE = "job-failure"
+UNEXPLAINED = "unexplained"
+UNMODELLED = "unmodelled"
+DAEMON_SET = "daemon-set"
+RULES = (
+    CONTROL_PLANE,
+    VIRTUAL,
+    SYSTEM_POOL,
+    LOCAL_VOLUME,
+    PROTECTED,
+    UNMANAGED,
+    SCRATCH_DATA,
+    NO_REPLACEMENT,
+    JOB_FAILURE,
+    UNEXPLAINED,
+    UNMODELLED,
+    DAEMON_SET,
+)
+"""The rules that the user can switch off by name."""
+
+
+class Reason(NamedTuple):
+    """The rule by which a node stays, a phrase that names the cause, and the key of the pod that stays with it."""
+
+    rule: str
+    text: str
+    pod: str | None = None
+
+
+def explain_reasons(reasons: Mapping[str, Reason], option: str) -> Iterator[str]:
+    """Yield a sentence for each rule that keeps nodes and is not obvious. ``option`` switches a rule off."""
+    by_rule: dict[str, list[str]] = {}
+    for node, reason in sorted(reasons.items()):
+        if reason.rule not in (CONTROL_PLANE, KEPT):
+            by_rule.setdefault(reason.rule, []).append(node)
+    for rule, (first, *others) in by_rule.items():
+        sentence = f"Node {first} stays because of {reasons[first].text}"
+        if others:
+            sentence += f". The same rule keeps {len(others):,} more"
+        if rule in RULES:
+            sentence += f" ({option} {rule})"
+        yield f"{sentence}."

@@ -1,0 +1,279 @@
+"""The pod that a controller would create for each pod of a dump, and the pods for which none would come."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from ksched.cluster.apiserver.errors import ApiError
+from ksched.cluster.controllers.apps import stateful_pods
+from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
+from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
+from ksched.features.consolidation.admission import RecordedAdmission
+from ksched.features.consolidation.job_failures import fatal_evictions
+from ksched.features.consolidation.merged_specs import merged_spec
+from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT, UNMODELLED, Reason
+from ksched.objects import Job, Pod, PodSpec, StatefulSet, pod_requests
+from ksched.objects.protection import is_replicated
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, TEMPLATE_HASH_LABEL
+from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
+from ksched.traces.kubernetes.controllers import deployment_name, recorded_controllers
+from ksched.traces.kubernetes.daemon_sets import only_on
+from ksched.traces.kubernetes.device_claims import EXTENDED_CLAIM
+from ksched.traces.kubernetes.pod_specs import spec_columns
+from ksched.traces.kubernetes.recorded import origins_of, recorded_nodes
+from ksched.traces.kubernetes.reduction import SCHEDULER, Json, has_restricting_volumes, reduced_spec
+from ksched.traces.replay import snapshot_pods
+from ksched.traces.trace import Trace, per_trace
+
+
+class _Member(NamedTuple):
+    """A pod of a controller, with its node and its columns ``metadata`` and ``containers``."""
+
+    pod: Pod
+    node: str | None
+    recorded: Json
+    containers: str | None
+
+
+class _Admitted(NamedTuple):
+    """A replacement's spec, the name of its PriorityClass, and what it needs that the trace lacks."""
+
+    spec: PodSpec
+    priority_class: str | None
+    unknown: str | None
+
+
+class _Unpredictable(Exception):
+    """A replacement's spec cannot be derived. The message says what it may have."""
+
+
+class Replacements:
+    """What happens when the pods of a dump are evicted.
+
+    Attributes:
+        pods: By a pod's key, its replacement if that differs. It keeps the pod's name and status.
+        reasons: The nodes that have to stay for a pod's or its controller's sake.
+        assumed: The keys of the running pods whose templates are unknown. They are taken to return unchanged.
+    """
+
+    def __init__(self, trace: Trace) -> None:
+        self.pods: dict[str, Pod] = {}
+        self.reasons: list[tuple[str, Reason]] = []
+        self.assumed: set[str] = set()
+        objects = recorded_controllers(trace)
+        self._controllers: dict[tuple[str | None, ...], Any] = {
+            (obj.KIND, obj.namespace, obj.name): obj for obj in objects
+        }
+        self._admission = RecordedAdmission(objects)
+        self._priority_classes: dict[str, str | None] = {}
+        """By a pod's key, the name of its class in the cluster. A trace names classes after their values."""
+        self._admitted: dict[tuple[object, ...], _Admitted] = {}
+        groups = _members_by_owner(trace)
+        self._revisions = Counter((key[1], deployment_name(members[0].pod)) for key, members in groups.items())
+        for key, members in groups.items():
+            controller = self._controllers.get(key) or self._settled_deployment(members[0].pod)
+            if controller is None or controller.spec.template is None or not controller.spec.template.spec.containers:
+                self.assumed.update(member.pod.key for member in members if member.node)
+                continue
+            self._replace_all(controller, members)
+            if isinstance(controller, Job):
+                self._check_job(controller, members)
+            elif isinstance(controller, StatefulSet):
+                self._check_order(controller, members)
+        self._check_quotas([member for members in groups.values() for member in members])
+
+    def _settled_deployment(self, pod: Pod) -> Any:
+        """Return the Deployment whose template stands for that of a missing ReplicaSet, outside a rollout."""
+        key = pod.namespace, deployment_name(pod)
+        deployment = self._controllers.get(("Deployment", *key))
+        if deployment is None or deployment.spec.paused or self._revisions[key] > 1:
+            return None
+        return deployment
+
+    def _keep(self, member: _Member, rule: str, cause: str) -> None:
+        if member.node is not None:
+            self.reasons.append((member.node, Reason(rule, f"pod {member.pod.key}, {cause}", member.pod.key)))
+
+    def _replace_all(self, controller: Any, members: list[_Member]) -> None:
+        for member in members:
+            try:
+                self._replace(controller, member)
+            except ApiError as error:
+                refusal = error.message.split(" is forbidden: ", 1)[-1]
+                self._keep(member, NO_REPLACEMENT, f"whose replacement the api-server would refuse ({refusal})")
+            except _Unpredictable as error:
+                self._keep(member, UNMODELLED, f"whose replacement may have {error}")
+
+    def _replace(self, controller: Any, member: _Member) -> None:
+        pod = member.pod
+        created = _created(controller, pod)
+        if created is None:
+            self.assumed.add(pod.key)
+            return
+        if node := created.spec.node_name:
+            cause = f"whose template has the nodeName {node}"
+            self._keep(member, NO_REPLACEMENT, cause)
+            self._keep(member._replace(node=node), NO_REPLACEMENT, cause)
+        admitted = self._admit(controller, member, created)
+        self._priority_classes[pod.key] = admitted.priority_class
+        if admitted.unknown:
+            self._keep(member, UNMODELLED, f"whose replacement may have {admitted.unknown}")
+        labels = pod.metadata.labels | controller.spec.template.metadata.labels
+        if revision := stateful_pods.revision(created):
+            labels[REVISION_LABEL] = revision
+        if admitted.spec is not pod.spec or labels != pod.metadata.labels:
+            self.pods[pod.key] = pod.replaced(metadata=pod.metadata.replaced(labels=labels), spec=admitted.spec)
+
+    def _admit(self, controller: Any, member: _Member, created: Pod) -> _Admitted:
+        """Admit a replacement, once for equal ones, so that they share their spec."""
+        key = id(controller), id(member.pod.spec), member.recorded.get(SCHEDULER), *created.metadata.labels.items()
+        if key not in self._admitted:
+            pod = self._admission.admit(created)
+            is_current = _is_current(controller, member.pod)
+            spec = _replacement_spec(member, pod, is_current=is_current)
+            unknown = next(_unknown_needs(member, pod.spec, is_current=is_current), None)
+            self._admitted[key] = _Admitted(spec, pod.spec.priority_class_name, unknown)
+        return self._admitted[key]
+
+    def _check_job(self, job: Job, members: list[_Member]) -> None:
+        running = {member.pod.key: member for member in members if member.node}
+        # In the order of their nodes, so that the pods that have to stay keep few of them.
+        ordered = sorted(running.values(), key=lambda member: str(member.node))
+        for pod, cause in fatal_evictions(job, list(map(_with_index_failures, ordered))):
+            self._keep(running[pod.key], JOB_FAILURE, f"after whose eviction Job {job.key} {cause}")
+
+    def _check_order(self, stateful_set: StatefulSet, members: list[_Member]) -> None:
+        """Keep the pods that an ordered StatefulSet would not create again, since an earlier one is not ready."""
+        unready = [member.pod for member in members if "unready" in member.recorded]
+        if not unready or stateful_set.spec.pod_management_policy == "Parallel":
+            return
+        first = min(unready, key=stateful_pods.ordinal)
+        for member in members:
+            if stateful_pods.ordinal(member.pod) > stateful_pods.ordinal(first):
+                self._keep(member, NO_REPLACEMENT, f"which is not replaced until {first.name} is ready")
+
+    def _check_quotas(self, members: list[_Member]) -> None:
+        by_namespace: defaultdict[str, dict[str, _Member]] = defaultdict(dict)
+        for member in members:
+            by_namespace[member.pod.namespace][member.pod.key] = member
+        for namespace, own in by_namespace.items():
+            if not self._admission.every("resourcequotas", namespace):
+                continue
+            pods = [member.pod for member in own.values()]
+            pairs = [(self._in_its_class(pod), self._in_its_class(self.pods.get(pod.key, pod))) for pod in pods]
+            for pod, quota in self._admission.over_quota(namespace, pairs):
+                self._keep(own[pod.key], NO_REPLACEMENT, f"whose replacement would exceed ResourceQuota {quota.key}")
+
+    def _in_its_class(self, pod: Pod) -> Pod:
+        return pod.replaced(spec=pod.spec.replaced(priority_class_name=self._priority_classes.get(pod.key)))
+
+
+@per_trace
+def replacements_of(trace: Trace) -> Replacements:
+    """Return the cached replacements of a dump's pods."""
+    return Replacements(trace)
+
+
+def _members_by_owner(trace: Trace) -> dict[tuple[str | None, ...], list[_Member]]:
+    nodes = recorded_nodes(trace)
+    containers = trace.pods["containers"].to_pylist()
+    groups: defaultdict[tuple[str | None, ...], list[_Member]] = defaultdict(list)
+    for row, pod in snapshot_pods(trace):
+        owner = pod.metadata.controller
+        if owner is not None and is_replicated(pod):
+            member = _Member(pod, nodes[row], origins_of(trace).metadata(row), containers[row])
+            groups[owner.kind, pod.namespace, owner.name].append(member)
+    return groups
+
+
+def _with_index_failures(member: _Member) -> Pod:
+    metadata = member.pod.metadata
+    annotations = metadata.annotations | {INDEX_FAILURES: member.recorded.get("indexFailures", "0")}
+    return member.pod.replaced(metadata=metadata.replaced(annotations=annotations))
+
+
+def _created(controller: Any, pod: Pod) -> Pod | None:
+    """Build the pod that a controller submits in place of ``pod``; None if it uses that pod's earlier template."""
+    template = controller.spec.template
+    if not isinstance(controller, StatefulSet):
+        labels = pod.metadata.labels | template.metadata.labels
+        return pod_from_template(template, controller, controller_reference(controller), labels=labels)
+    status = controller.status
+    number = stateful_pods.ordinal(pod)
+    if status.current_revision != status.update_revision and stateful_pods.is_below_partition(controller, number):
+        if stateful_pods.revision(pod) != status.current_revision:
+            raise _Unpredictable("an earlier template, which the dump lacks")
+        return None
+    return stateful_pods.new_pod(controller, template, status.update_revision or "", number)
+
+
+def _is_current(controller: Any, pod: Pod) -> bool:
+    """Return whether a pod is known to come from its controller's present template."""
+    if isinstance(controller, StatefulSet):
+        return stateful_pods.revision(pod) == controller.status.update_revision
+    # A Deployment makes a new ReplicaSet for each template, and that of a running Job is immutable.
+    return isinstance(controller, Job) or TEMPLATE_HASH_LABEL in pod.metadata.labels
+
+
+def _replacement_spec(member: _Member, admitted: Pod, *, is_current: bool) -> PodSpec:
+    """Return the spec for which a plan has to find a node: the pod's own object if nothing differs."""
+    running = member.pod.spec
+    old = running.to_dict()
+    columns = spec_columns(reduced_spec(admitted.spec.to_dict()), admitted.metadata.labels, ())
+    new = json.loads(columns.template or "{}")
+    # The volumes that matter are the pod's own, and nothing is preempted.
+    new.pop("volumes", None)
+    new.pop("preemptionPolicy", None)
+    if columns.containers != member.containers and not _has_edited_requests(member):
+        new |= json.loads(columns.containers)
+    if any(claim.name == EXTENDED_CLAIM for claim in running.resource_claims):
+        _remove_claimed_resources(new, running)
+    merged = merged_spec(old, new, is_current=is_current)
+    if node := admitted.spec.node_name:
+        merged = only_on(merged, {"key": "metadata.name", "operator": "In", "values": [node]}, "matchFields")
+    if merged == old:
+        return running
+    spec = PodSpec.model_validate(merged)
+    # Requests of the whole pod override those of containers, and the order of init containers counts.
+    needed = Counter(pod_requests(running)) | Counter(pod_requests(PodSpec.model_validate(new)))
+    if needed - Counter(pod_requests(spec)):
+        raise _Unpredictable("requests that cannot be combined with the present ones")
+    return spec
+
+
+def _unknown_needs(member: _Member, created: PodSpec, *, is_current: bool) -> Iterator[str]:
+    running = member.pod.spec
+    if is_current:
+        for key, value in created.node_selector.items():
+            if running.node_selector.get(key, value) != value:
+                yield f"either of two values in its nodeSelector for {key}"
+        return
+    scheduler = member.recorded.get(SCHEDULER) or running.scheduler_name or DEFAULT_SCHEDULER
+    if created.scheduler_name != scheduler:
+        yield f"the scheduler {created.scheduler_name}"
+    if created.resource_claims:
+        yield "other device claims"
+    if created.scheduling_gates:
+        yield "scheduling gates"
+    for volume in created.volumes:
+        is_restricting = volume.ephemeral is not None or has_restricting_volumes({"volumes": [volume.to_dict()]})
+        if is_restricting and volume not in running.volumes:
+            yield f"another volume, {volume.name}"
+
+
+def _has_edited_requests(member: _Member) -> bool:
+    """Return whether an edit of the trace has changed a pod's requests. They then hold for its replacement too."""
+    recorded = PodSpec.model_validate(json.loads(member.containers or "{}"))
+    return recorded.containers != member.pod.spec.containers
+
+
+def _remove_claimed_resources(spec: Json, running: PodSpec) -> None:
+    """Remove the extended resources that the import has turned into a device claim of the running pod."""
+    requested = pod_requests(running)
+    for container in (*spec.get("containers", ()), *spec.get("initContainers", ())):
+        for amounts in container.get("resources", {}).values():
+            for name in [name for name in amounts if "/" in name and name not in requested]:
+                del amounts[name]

@@ -1,0 +1,73 @@
+"""The table ``controllers`` of a dump: the objects that decide how an evicted pod is replaced."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+
+from ksched.errors import InputError
+from ksched.objects import KubeObject, Pod, PriorityClass, default
+from ksched.objects.core.limits import OF_ADMISSION
+from ksched.objects.kinds import KINDS
+from ksched.objects.wellknown import DEFAULT_NAMESPACE, TEMPLATE_HASH_LABEL
+from ksched.traces.kubernetes.allowed_fields import allowed
+from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
+from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked
+from ksched.traces.trace import Trace, per_trace
+
+CONTROLLERS_VERSION = "2"
+"""The ``importer_version`` from which the trace of a dump has this table."""
+_WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
+_MODELS = {kind: KINDS[kind] for kind in _WORKLOADS} | {model.KIND: model for model in (*OF_ADMISSION, PriorityClass)}
+_METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
+
+
+def deployment_name(pod: Pod) -> str | None:
+    """Derive the name of a pod's Deployment from that of its ReplicaSet, which a dump may lack."""
+    owner = pod.metadata.controller
+    suffix = f"-{pod.metadata.labels.get(TEMPLATE_HASH_LABEL)}"
+    if owner is None or owner.kind != "ReplicaSet" or not str(owner.name).endswith(suffix):
+        return None
+    return str(owner.name).removesuffix(suffix)
+
+
+def controller_manifests(objects: Sequence[KubeObject], pods: Sequence[Pod]) -> Iterator[Json]:
+    """Yield the allowed fields of these pods' controllers, and of the objects that admission reads."""
+    owners = set()
+    for pod in pods:
+        if owner := pod.metadata.controller:
+            namespace = pod.namespace or DEFAULT_NAMESPACE
+            owners.add((owner.kind, namespace, owner.name))
+            owners.add(("Deployment", namespace, deployment_name(pod)))
+    for obj in sorted((obj for obj in objects if obj.KIND in _MODELS), key=lambda obj: (obj.KIND, obj.key)):
+        if obj.KIND not in _WORKLOADS or (obj.KIND, obj.namespace or DEFAULT_NAMESPACE, obj.name) in owners:
+            manifest = allowed({**obj.to_dict(), "apiVersion": obj.API_VERSION, "kind": obj.KIND})
+            yield {**manifest, "metadata": picked(manifest.get("metadata"), _METADATA)}
+
+
+@per_trace
+def recorded_controllers(trace: Trace) -> tuple[KubeObject, ...]:
+    """Parse the table, and apply the api-server's defaults."""
+    table = trace.table("controllers")
+    if table is None:
+        return ()
+    objects = []
+    for number, row in enumerate(table.to_pylist(), 1):
+        try:
+            objects.append(default(_MODELS[row["kind"]].model_validate(json.loads(row["manifest"]))))
+        except (KeyError, ValueError):
+            where = f"{trace.where}: controllers, row {number}"
+            message = f"expected the JSON of one of: {', '.join(_MODELS)}"
+            raise InputError(message, where=where, hint="import the dump again") from None
+    return tuple(objects)
+
+
+def jobs_without_failure_policies(trace: Trace) -> list[str]:
+    """Name the Jobs whose failure policies may have been removed, as snapshots of ksched 0.6.0 did."""
+    table = trace.table("controllers")
+    if table is None:
+        return []
+    jobs = (json.loads(row["manifest"]) for row in table.to_pylist() if row["kind"] == "Job")
+    # The api-server sets both fields, and those snapshots kept only the first.
+    reduced = (job for job in jobs if at(job, "spec.completionMode") and not at(job, "spec.podReplacementPolicy"))
+    return [f"{namespace_of(job)}/{at(job, 'metadata.name')}" for job in reduced]
