@@ -67,6 +67,7 @@ class PlanChecker:
         self.budgets = {item["metadata"]["name"]: item["spec"] for item in dump.every("PodDisruptionBudget")}
         controllers = dump.every("ReplicaSet") + dump.every("StatefulSet")
         self.templates = {_app(item): item["spec"]["template"]["spec"] for item in controllers}
+        self.recorded = dict(self.pods)
         if drain:
             self.pods |= {key: self._replacement(pod) for key, pod in self.pods.items() if _home(pod) in self.removed}
 
@@ -98,6 +99,7 @@ class PlanChecker:
                 yield f"a Job fails: {key_of(job)}"
 
     def _is_immovable(self, pod):
+        pod = self.recorded[key_of(pod)]
         if not _home(pod):
             return False
         if _is_protected(pod) or not chooses(pod["spec"], self.labels[_home(pod)]):

@@ -55,7 +55,7 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     """Read the objects of a dump, and note in ``record`` those that cannot be read."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", ManifestWarning)
-        also = [HorizontalPodAutoscaler, *OF_ADMISSION]
+        also: list[type[KubeObject]] = [HorizontalPodAutoscaler, *OF_ADMISSION]
         objects = objects_in(dump.documents(), None, also=also, ignored=KUEUE_CONFIGURATION)
     for manifest in dump.queues:
         try:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Sequence
 
 from ksched.errors import InputError
-from ksched.objects import KubeObject, Pod, PriorityClass, default
+from ksched.objects import KubeObject, Pod, default
 from ksched.objects.core.limits import OF_ADMISSION
 from ksched.objects.kinds import KINDS
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, TEMPLATE_HASH_LABEL
@@ -18,7 +18,7 @@ from ksched.traces.trace import Trace, per_trace
 CONTROLLERS_VERSION = "2"
 """The ``importer_version`` from which the trace of a dump has this table."""
 _WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
-_MODELS = {kind: KINDS[kind] for kind in _WORKLOADS} | {model.KIND: model for model in (*OF_ADMISSION, PriorityClass)}
+_MODELS = {kind: KINDS[kind] for kind in (*_WORKLOADS, "PriorityClass")} | {model.KIND: model for model in OF_ADMISSION}
 _METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
 
 
