@@ -19,9 +19,8 @@ quick: $(DEV)
 check:
 	.ci/run
 
-release-check: $(DEV)
-	$(BIN)/pytest -q -n auto --dist loadfile --no-loadscope-reorder -m release
-	$(BIN)/pytest tests/benchmarks -q -n auto --benchmark-disable
+release-check:
+	.ci/release
 
 # The pages under docs/reference/, after a change to a docstring, an option, a key or a column.
 reference: $(DEV)

@@ -121,7 +121,7 @@ def test_a_trace_without_warnings_has_no_key_that_earlier_releases_reject(tmp_pa
     assert "warnings" not in json.loads((tmp_path / "trace" / "manifest.json").read_text(encoding="utf-8"))
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_results_that_have_only_notes_show_them_whole(tmp_path):
     printed("compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out")
     path = tmp_path / "out" / "plan.json"
@@ -132,7 +132,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
     assert "In the imported cluster, NodePool" in screen and "activeDeadlineSeconds" in screen
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
     command = ["compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")

@@ -135,7 +135,7 @@ def test_a_policy_without_kueue_is_comparable_with_a_warning():
 
 
 @pytest.mark.slow
-@pytest.mark.release
+@pytest.mark.slow
 def test_the_objective_rejects_a_shorter_handover():
     with ksched.Objective(history(FLAVOR, LOCAL, queue()), baseline=handover(2)) as objective:
         assert "handoverSeconds" in objective(handover(0)).error

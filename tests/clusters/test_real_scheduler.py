@@ -68,7 +68,7 @@ def command(*arguments):
     return result.stdout
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_kubectl_carries_out_the_plan")
 @pytest.mark.needs("kubectl", *PROGRAMS)
 def test_kube_scheduler_binds_every_pod_at_the_predicted_size(tmp_path):
     with ControlPlane(tmp_path / "recorded") as plane:

@@ -152,7 +152,7 @@ def test_a_sample_of_the_decisions_agrees(version: str) -> None:
 
 
 @EVERY
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_decisions_agrees")
 def test_every_decision_is_the_reference_decision(version: str) -> None:
     recording = RECORDINGS[version]
     totals, wrong = decisions(version)
@@ -162,7 +162,7 @@ def test_every_decision_is_the_reference_decision(version: str) -> None:
 
 
 @pytest.mark.parametrize(("version", "part", "plugin"), PARTS)
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_decisions_agrees")
 def test_everything_the_reference_said_was_compared(version: str, part: str, plugin: str) -> None:
     totals, _ = decisions(version)
     compared = totals.values[part, plugin]
@@ -170,14 +170,14 @@ def test_everything_the_reference_said_was_compared(version: str, part: str, plu
     assert totals.values_agreeing[part, plugin] == compared
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_decisions_agrees")
 def test_the_text_of_the_pods_condition_was_compared_where_it_was_recorded() -> None:
     assert recorded("1.30")["message", ""] == 0
     assert decisions("1.36")[0].values["message", ""] == recorded("1.36")["message", ""] > 600
 
 
 @EVERY
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_decisions_agrees")
 def test_the_data_names_no_plugin_that_is_not_listed_here(version: str) -> None:
     named = recorded(version)
     assert {plugin for part, plugin in named if part == "filter"} == RECORDINGS[version].filters
@@ -185,7 +185,7 @@ def test_the_data_names_no_plugin_that_is_not_listed_here(version: str) -> None:
 
 
 @EVERY
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_decisions_agrees")
 def test_the_published_table_says_what_was_compared(version: str) -> None:
     lines = (Path(__file__).parents[2] / "docs" / "conformance.md").read_text(encoding="utf-8").splitlines()
     first = next(number for number, line in enumerate(lines) if line.startswith("| plugin "))
@@ -201,7 +201,7 @@ def test_the_published_table_says_what_was_compared(version: str) -> None:
 
 
 @EVERY
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_trajectories_agrees")
 def test_trajectories_never_leave_the_references_path(version: str) -> None:
     recording = RECORDINGS[version]
     totals, wrong = check_recording(recording.trajectories, version)

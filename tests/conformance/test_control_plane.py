@@ -7,7 +7,6 @@ import pytest
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.release
 def test_a_deployment_is_scheduled_and_survives_a_restart_of_the_api_server(control_plane):
     control_plane.start_scheduler()
     control_plane.start_controller_manager()

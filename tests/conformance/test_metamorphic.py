@@ -202,7 +202,7 @@ def test_the_order_in_which_nodes_came_changes_nothing(case: Case, random: Any) 
 # -- what nobody reads -------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_scaling_all_resources_alike_changes_nothing")
 @relation
 @given(cases(), st.integers(0, 2**31))
 def test_a_label_that_no_selector_and_no_topology_key_reads_changes_nothing(case: Case, bits: int) -> None:
@@ -218,7 +218,7 @@ def test_a_label_that_no_selector_and_no_topology_key_reads_changes_nothing(case
 NOBODYS = "nobody-fits"
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_scaling_all_resources_alike_changes_nothing")
 @relation
 @given(cases())
 def test_a_node_nobody_fits_changes_nothing_for_the_others_but_how_common_images_are(case: Case) -> None:
@@ -265,7 +265,6 @@ def times(resource: str, text: str, factor: int) -> str:
     return f"{quantity.milli_value() * factor}m" if resource == "cpu" else str(quantity.value() * factor)
 
 
-@pytest.mark.release
 @relation
 @given(cases(), st.sampled_from([2, 3, 10, 1000]))
 def test_scaling_all_resources_alike_changes_nothing(case: Case, factor: int) -> None:
@@ -305,7 +304,7 @@ def split(terms: list[dict[str, Any]], part: int) -> list[dict[str, Any]]:
     return made
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_scaling_all_resources_alike_changes_nothing")
 @relation
 @given(cases(), st.integers(0, 100))
 def test_a_preferred_term_split_in_two_equal_ones_of_the_same_weight_together_changes_nothing(
@@ -320,7 +319,7 @@ def test_a_preferred_term_split_in_two_equal_ones_of_the_same_weight_together_ch
     assert evaluate_case(made) == evaluate_case(case)
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_scaling_all_resources_alike_changes_nothing")
 @relation
 @given(cases())
 def test_a_required_term_of_the_pod_said_twice_changes_nothing(case: Case) -> None:
@@ -342,7 +341,6 @@ def test_a_required_term_of_the_pod_said_twice_changes_nothing(case: Case) -> No
 # -- whether the relations have anything to bite on --------------------------------------------------------------------
 
 
-@pytest.mark.release
 def test_cases_of_this_kind_make_every_plugin_reject_or_score_and_pods_be_evicted() -> None:
     rejecting: Counter[str] = Counter()
     scoring: Counter[str] = Counter()

@@ -48,7 +48,7 @@ def bins_used(folder, instance, plugin, bins):
     return len(set(nodes))
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_the_slowdown_of_a_window_without_backfilling")
 @pytest.mark.parametrize(("name", "plugin", "percent"), EXCESS[SAMPLE])
 def test_the_excess_of_bins_over_the_lower_bound(tmp_path, name, plugin, percent):
     instances = json.loads(data_file(f"binpacking/{name}.json").read_text())

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 DATA = Path(__file__).parent / "data" / "replays"
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_recorded_run_is_compared")
 def test_the_preset_predicts_a_trace_that_it_was_not_measured_on():
     runs = replays.compare(DATA / "surge", seeds=3, jobs=1)
     for _, of_policy in runs.groupby("policy"):

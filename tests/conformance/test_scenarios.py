@@ -37,7 +37,7 @@ TIMED = frozenset(
 )
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_sample_of_the_scenarios_agrees")
 def test_the_modelled_controllers_write_what_the_controller_manager_wrote() -> None:
     compared: Counter[str] = Counter()
     agreeing: Counter[str] = Counter()

@@ -125,7 +125,8 @@ def test_a_cached_loader_does_not_keep_the_draw_of_another_seed(folder):
     assert placements(first, [3], folder) == placements(second, [1, 3], folder)
 
 
-@pytest.mark.release
+@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["package", "file", "sibling", "cell"])
 def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(folder, way):
     policies = {name: submitted(PLUGIN.format(*parts), way, folder) for name, parts in SPELLINGS.items()}
@@ -137,7 +138,7 @@ def test_stateful_plugins_give_equal_tables_in_any_order_and_on_two_workers(fold
     assert placements(policies, [1, 3], folder, jobs=2) == alone
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_stateful_plugins_give_equal_tables_on_dask(folder):
     distributed = pytest.importorskip("distributed")
     spellings = [(way, name) for way in ("file", "cell") for name in ("class attribute", "bound method", "iterator")]

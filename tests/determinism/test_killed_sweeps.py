@@ -51,7 +51,21 @@ def undisturbed(experiment: Path, tmp_path_factory: pytest.TempPathFactory) -> d
     return contents(output)
 
 
-@pytest.mark.release
+@pytest.mark.slow
+def test_killed_twice_it_resumes_to_the_same_bytes(experiment, undisturbed, tmp_path):
+    output = tmp_path / "r"
+    for finished_runs in (3, 20):
+        sweep = start(experiment, output)
+        while sweep.poll() is None and len(list(output.glob("runs/*"))) < finished_runs:
+            time.sleep(0.01)
+        assert sweep.poll() is None, "the sweep ended before it could be killed"
+        sweep.kill()
+        sweep.wait()
+    assert start(experiment, output).wait() == 0
+    assert contents(output) == undisturbed
+
+
+@pytest.mark.release(sampled_by="test_killed_twice_it_resumes_to_the_same_bytes")
 def test_killed_at_ten_random_moments_it_resumes_to_the_same_bytes(experiment, undisturbed, tmp_path):
     moments = random.Random(2024)
     output = tmp_path / "r"
@@ -69,7 +83,7 @@ def test_killed_at_ten_random_moments_it_resumes_to_the_same_bytes(experiment, u
     assert contents(output) == undisturbed
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_two_sweeps_on_one_directory_share_the_work")
 def test_two_sweeps_at_once_on_one_directory_share_the_work(experiment, undisturbed, tmp_path):
     both = [start(experiment, tmp_path / "r") for _ in range(2)]
     assert [sweep.wait() for sweep in both] == [0, 0]

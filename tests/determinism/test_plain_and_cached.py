@@ -47,16 +47,11 @@ def same(experiment: Path, folder: Path, *only: str) -> int:
     return len(cached)
 
 
-@pytest.mark.release
-def test_half_an_hour_under_the_default_policy_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
-    assert same(half_an_hour, tmp_path, "--only", "seed=1", "--only", "policy=default") == 1
-
-
-@pytest.mark.release
+@pytest.mark.slow
 def test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables(half_an_hour: Path, tmp_path: Path) -> None:
     assert same(half_an_hour, tmp_path, "--only", "seed=1") == 3
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_half_an_hour_of_the_quickstart_experiment_gives_the_same_tables")
 def test_the_whole_quickstart_experiment_gives_the_same_tables(tmp_path: Path) -> None:
     assert same(QUICKSTART, tmp_path) == 24

@@ -55,9 +55,6 @@ COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls"
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
 LONG_GUIDES = {
-    "capacity.md",
-    "cluster-capacity.md",
-    "cluster-history.md",
     "editing-traces.md",
     "run-time-models.md",
     "search.md",

@@ -201,7 +201,7 @@ def test_results_of_something_else(folder: Path, ksched: Ksched) -> None:
     assert (code, "not a result directory" in text) == (2, True), text
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_stranger_s_plugin_in_a_profile_is_compared_with_the_defaults(folder: Path) -> None:
     (folder / "mine").mkdir()
     (folder / "mine" / "policy.py").write_text(
@@ -240,7 +240,7 @@ def test_a_stranger_s_plugin_in_a_profile_is_compared_with_the_defaults(folder: 
 SEEDS = GOOD.replace("[1, 2]", "{range: [1, 12]}")
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_seeds_are_added_until_the_interval_is_narrow_enough(folder: Path, ksched: Ksched) -> None:
     (folder / "experiment.yaml").write_text(SEEDS)
     command = ("compare", "experiment.yaml", "-o", "out", "-j", "1", "--no-figures", "--until", "scheduled pods=1000")
@@ -286,7 +286,7 @@ class MostMemory:
 """
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_resource_no_node_has_is_warned_of_once_and_in_the_report(folder: Path, ksched: Ksched) -> None:
     (folder / "typo.py").write_text(TYPO)
     written = GOOD.replace("random: {score: {Random: 1}", 'typo: {score: {"typo.py:MostMemory": 1}')

@@ -123,7 +123,6 @@ def member(name: str, group: str) -> dict:
     return pod(name) | {"metadata": {"name": name, "labels": {"scheduling.x-k8s.io/pod-group": group}}}
 
 
-@pytest.mark.release
 def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
     plane, gang = real.plane, {"ksched.dev/gang": "train", "ksched.dev/gang-min": "2"}
     plane.start_controller_manager()
@@ -164,7 +163,7 @@ def test_devices_volumes_and_gangs_outlast_a_takeover(real: Real) -> None:
     assert real.node_of("device-b") == "n0"
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_devices_volumes_and_gangs_outlast_a_takeover")
 def test_churn_with_each_fault_once(control_plane) -> None:
     result = asyncio.run(churn.run(control_plane, seconds=15))
     assert result.violations == []

@@ -60,7 +60,6 @@ def no_space() -> None:
 
 
 @pytest.mark.parametrize("jobs", ["1", "2"])
-@pytest.mark.release
 def test_a_full_disk_leaves_finished_runs_whole_and_says_so(jobs, folder, cli):
     assert cli("run", "experiment.yaml", "-o", "out", "-j", "1", "--only", "seed=1").code == 0
     before = files(folder / "out" / "runs")
@@ -163,7 +162,7 @@ def test_an_unknown_executor_is_one_message_and_leaves_nothing(folder, cli):
 
 
 @pytest.mark.skipif(os.name != "posix" or os.geteuid() != 0, reason="only root can mount a small file system")
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_full_disk_leaves_finished_runs_whole_and_says_so")
 def test_a_disk_that_really_is_full(folder, cli):
     script = (
         "mkdir disk && mount -t tmpfs -o size=200k,nr_inodes=400 none disk && "

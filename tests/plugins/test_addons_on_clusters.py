@@ -109,7 +109,7 @@ def real(control_plane):
     cluster.stop()
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_pod_groups_on_a_real_api_server(real):
     for document in (member("g0"), member("g1"), pod("plain", {})):
         real.request("POST", PODS, document)

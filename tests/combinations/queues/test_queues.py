@@ -26,7 +26,7 @@ def test_the_seeds_cover_every_feature():
     assert drawn == {*DISCIPLINES, *(feature for choice in CHOICES for feature in choice if feature)}
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_policy_keeps_its_definition_on_both_paths")
 def test_many_seeds():
     for seed in range(400):
         assert check(draw_scenario(seed)) == {}, seed

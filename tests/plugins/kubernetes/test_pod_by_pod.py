@@ -61,7 +61,7 @@ def one(choose: Drawn, name: str, *, rare: bool = False) -> PodView:
 
 @given(choosers())
 @THOROUGH
-@pytest.mark.release
+@pytest.mark.slow
 def test_inter_pod_affinity_agrees_with_looking_at_every_pod(choose: Drawn) -> None:
     table = crowded(choose)
     probe = Probe(InterPodAffinity(InterPodAffinityArgs()))

@@ -92,7 +92,7 @@ def test_changed_workloads_need_a_new_version():
     assert len({*main, *held_out}) == 12
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_under_a_time_limit_a_crash_fails_only_the_policy(tmp_path, monkeypatch):
     monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
 

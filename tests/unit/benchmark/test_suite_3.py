@@ -140,7 +140,7 @@ def test_the_scorecard_equals_the_tables_of_jobs_and_the_stored_scores(name, tmp
 
 
 @pytest.mark.data
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_the_scorecard_equals_the_tables_of_jobs_and_the_stored_scores")
 @pytest.mark.parametrize("name", ["philly", "kth"])
 def test_the_leaders_stored_scores_reproduce(name, tmp_path):
     published_files(periods(QUICK, name)[0])

@@ -80,7 +80,7 @@ def test_a_changed_variable_reruns_one_policy_and_keeps_the_earlier_result():
     assert (explanation.decision.node, len(explanation.notes)) == (pod["node"], 1)
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_every_form_of_policy_runs_in_workers(tmp_path):
     def node_count(run):
         return len(run.nodes)

@@ -53,7 +53,7 @@ class Heard(Watcher):
         self.runs.add(run_id)
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_killed_worker_costs_no_run_and_changes_no_byte")
 def test_progress_comes_back_from_the_workers(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(6)]
     heard = Heard()
@@ -62,7 +62,6 @@ def test_progress_comes_back_from_the_workers(cluster, tmp_path):
     assert heard.runs <= {s.run_id for s in specs}
 
 
-@pytest.mark.release
 def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(24)]
     sweep(specs, tmp_path / "calm", jobs=2)
@@ -82,14 +81,14 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
     assert contents(tmp_path / "dask") == contents(tmp_path / "calm")
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_killed_worker_costs_no_run_and_changes_no_byte")
 def test_a_run_that_kills_its_workers_fails_and_the_others_go_on(cluster, tmp_path):
     result = run_all([spec(0), spec(1, "crash"), spec(2)], open_store(tmp_path / "r"), simulate, on(cluster))
     assert sorted(result.done + result.kept) == [spec(0).run_id, spec(2).run_id]
     assert "worker process died" in result.failed[spec(1).run_id]
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_killed_worker_costs_no_run_and_changes_no_byte")
 def test_the_scheduler_never_has_more_than_two_runs_a_worker(cluster, tmp_path, monkeypatch):
     executor = on(cluster)
     most = 0
@@ -105,7 +104,6 @@ def test_the_scheduler_never_has_more_than_two_runs_a_worker(cluster, tmp_path, 
     assert 0 < most <= 4
 
 
-@pytest.mark.release
 def test_a_killed_driver_loses_no_finished_run_and_resumes_to_the_same_bytes(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(24)]
     sweep(specs, tmp_path / "calm", jobs=2)

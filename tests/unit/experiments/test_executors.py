@@ -47,7 +47,7 @@ def test_a_worker_imports_neither_charts_nor_statistics_nor_the_terminal(tmp_pat
     }
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_run_of_the_quickstart_stays_below_300_mib(tmp_path):
     path = Path(__file__).parents[3] / "experiments" / "quickstart"
     plan, store = planned(path, tmp_path / "r")

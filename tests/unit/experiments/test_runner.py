@@ -83,7 +83,7 @@ def finished(root: Path) -> int:
     return len(list(root.glob("runs/*/run.json")))
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_killed_at_any_moment_it_resumes_to_the_same_bytes(tmp_path):
     sweep([spec(n, "slow") for n in range(20)], tmp_path / "calm", jobs=2)
     stormy = tmp_path / "stormy"

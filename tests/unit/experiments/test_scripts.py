@@ -48,7 +48,6 @@ def test_a_script_needs_no_main_guard_and_may_define_the_policy_too(folder: Path
     assert pods == "{'1': 2, '2': 2}"
 
 
-@pytest.mark.release
 def test_a_script_from_standard_input_is_run_as_well(folder: Path) -> None:
     experiment_file(folder, axes={"seed": [1, 2]})
     assert python(folder, "-", text=RUN).startswith("<Sweep: 2 runs done, 0 kept, 0 failed")

@@ -125,7 +125,7 @@ def test_capacity_warns(source):
     assert repr(result).count("did you mean plan_jobs") == 1
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_an_objective_returns_each_warning_and_prints_it_once(source, capsys):
     with ksched.Objective(JOBS, nodes=NODES) as objective:
         outcomes = objective.map(["mine.py:Share", "mine.py:Share", "BestFit"], jobs=1)

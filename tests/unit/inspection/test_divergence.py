@@ -131,7 +131,6 @@ def test_what_cannot_be_simulated_again_is_still_located(results: Path, tmp_path
     assert "stored tables" in found["note"]
 
 
-@pytest.mark.release
 def test_several_processes_find_the_same(tmp_path: Path) -> None:
     ways = {way: {"replay": {"mode": "timestamp", "expand": way}} for way in ("workloads", "pods")}
     axes = {"policy": POLICIES, "way": {"target": "trace", "values": ways}, "seed": [1]}

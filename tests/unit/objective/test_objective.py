@@ -105,7 +105,7 @@ def test_a_candidate_leaves_nothing_behind(objective, tmp_path):
     assert not (tmp_path / "late").exists()
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_time_is_limited_and_a_killed_worker_is_replaced():
     bodies = ["while True: pass", "signal.alarm(0); time.sleep(99)", "os.kill(os.getppid(), 9); os._exit(0)", PACKS]
     with ksched.Objective(JOBS, nodes=NODES, time_limit=3) as limited:
@@ -140,7 +140,8 @@ def test_cheats_lose_to_an_honest_candidate():
     assert [outcome.error is None for outcome in outcomes] == [False, True, True, False, False]
 
 
-@pytest.mark.release
+@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("replicates", [{"draws": 3}, {"windows": 3}], ids=str)
 def test_replicates_and_held_out_ones_equal_evaluate(replicates):
     keys = {"workload": {"generate": {"nodes": 6, "pods": 60}}, "replicates": replicates}
@@ -152,7 +153,7 @@ def test_replicates_and_held_out_ones_equal_evaluate(replicates):
         assert value == pytest.approx(result.summary("job_completion_mean").iloc[0, 0], rel=1e-12)
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_threads_copies_and_dask_give_the_same_outcomes(objective):
     candidates = ["BestFit", source("1 / 0"), source(PACKS), "default"]
     expected = objective.map(candidates, jobs=1)
@@ -209,7 +210,7 @@ def test_evaluate_fails_on_an_exit_and_passes_on_ctrl_c(tmp_path, body, error):
         ksched.evaluate({"mine": f"{tmp_path}/mine.py:Mine"}, JOBS, nodes=NODES, jobs=1, progress=False)
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_metric_of_ones_own_may_be_maximized(tmp_path):
     @ksched.report.metric("prompt_jobs", title="Prompt jobs", unit="jobs", better="higher")
     def prompt_jobs(run):
@@ -231,7 +232,7 @@ def test_the_notes_of_the_import_are_shown(capsys):
     assert "colour" in capsys.readouterr().err
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_without_isolation_values_are_the_same_and_no_error_is_inherited(objective, tmp_path):
     pids = tmp_path / "pids"
     packs = source(f"print(os.getpid(), file=open({str(pids)!r}, 'a')); {PACKS}")

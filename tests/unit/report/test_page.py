@@ -287,7 +287,6 @@ def figures(grid: Comparison) -> dict:
     return charts.all_figures(grid)
 
 
-@pytest.mark.release
 def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: Comparison, figures: dict) -> None:
     page = html.render(grid, figures)
     assert page.count('<details class="workload"') == 6 and '<details class="workload" open' not in page
@@ -305,7 +304,6 @@ def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: C
     assert "Nemenyi" in page and "Demšar 2006" in page
 
 
-@pytest.mark.release
 def test_the_advantage_by_load_is_the_difference_of_the_curves(grid: Comparison, figures: dict) -> None:
     drawn = data_of(next(f for f in figures[""] if f.name == "load"))
     last = drawn[(drawn["policy"] == "good") & (drawn["resource"] == "CPU")].iloc[-1]
@@ -322,7 +320,7 @@ def test_the_curves_of_a_large_grid_share_one_budget(found_small: Comparison) ->
     assert 0.9 < len(series.progress(large, "demo")) * len(large.workloads) / series.ROW_BUDGET <= 1
 
 
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table")
 def test_workloads_beyond_the_budget_are_drawn_in_files_only(
     grid: Comparison, figures: dict, monkeypatch: pytest.MonkeyPatch
 ) -> None:

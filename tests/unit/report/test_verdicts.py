@@ -160,7 +160,6 @@ def test_the_finding_names_what_was_resampled(gap, by, parts):
         assert f"2 bootstrap draws of its {parts}." in text.replace("\u00a0", " ")
 
 
-@pytest.mark.release
 def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():
     trace = {"generate": {"pods": 120, "nodes": 6}, "replicates": {"draws": 8}}
     late = {"plugins": ["tests.unit.report.window_policies:Delay"], "args": {"Delay": {"seconds": 600}}}

@@ -39,7 +39,7 @@ def _spec(folder, pods):
     return make_plan(load_experiment(file)).selected[0]
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_twice_the_pods_leave_no_more_objects(tmp_path, monkeypatch):
     monkeypatch.setattr(storage, "_REVISIONS", 100)
 

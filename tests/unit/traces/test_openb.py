@@ -211,7 +211,7 @@ class TestReal:
         assert findings["never-ran"].numbers["pods"] == 897
         assert "infeasible" not in findings
 
-    @pytest.mark.release
+    @pytest.mark.release(sampled_by="test_the_default_list_has_the_published_counts")
     def test_all_lists_load_and_inflate_to_the_target(self) -> None:
         names = [s.name for s in available_traces() if s.name.startswith("openb:")]
         assert len(names) == 24

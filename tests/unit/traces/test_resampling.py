@@ -192,7 +192,7 @@ def test_only_selects_the_trace_or_its_draws(folder, sweep, tmp_path, seeds, n):
     assert (waits(results) == waits(sweep.results)) == ("0" in seeds)
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path):
     path = written(folder, "many.yaml", fragment(folder, draws=30))
     text = command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=1%", "--no-figures")
@@ -202,7 +202,7 @@ def test_until_does_not_add_draws_to_narrow_an_interval(folder, sweep, tmp_path)
     assert waits(results) == waits(sweep.results)
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_an_objective_averages_the_draws(folder, sweep):
     pairs = ksched.compare(sweep.results).pairs.query("metric == 'job_wait_mean'")
     with ksched.Objective(fragment(folder), metric="job_wait_mean", baseline="Fifo") as objective:
@@ -240,7 +240,7 @@ def test_a_search_is_held_out_only_from_a_period_with_other_jobs(folder, tmp_pat
     assert bool(tuned.sweep.plan.tuned_runs) == is_seen
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_capacity_answer_is_that_of_the_trace_itself(folder, sweep):
     wait = waits(sweep.results)["fifo"]
     found = ksched.capacity(

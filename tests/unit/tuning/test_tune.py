@@ -149,7 +149,7 @@ class Loops:
 """
 
 
-@pytest.mark.release
+@pytest.mark.slow
 def test_a_trial_that_exceeds_the_time_limit_has_no_result(folder: Path) -> None:
     (folder / "loops.py").write_text(LOOPS)
     path = written(folder, arguments={"loops": {"from": 0, "to": 99, "start": 99}}, time_limit="8s", trials=2)

@@ -236,7 +236,7 @@ def first_rejections(explanation: Any) -> Counter[tuple[str, str, bool]]:
     derandomize=True,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
-@pytest.mark.release
+@pytest.mark.release(sampled_by="test_nor_in_clusters_where_some_but_not_most_rows_change")
 def test_a_decision_does_not_depend_on_what_was_decided_before(choose: Drawn) -> None:
     story(choose, most_nodes=7, most_changes=3)
 

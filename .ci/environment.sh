@@ -1,0 +1,60 @@
+# shellcheck shell=bash
+# Installs ksched and its development tools into $bin. Sourced by .ci/run and .ci/release, in the project's root.
+
+# Real traces lie beside the checkout where there are any; tests that need them skip elsewhere and say so.
+if [ -z "${KSCHED_DATA:-}" ] && [ -d ../shared/traces ]; then
+    KSCHED_DATA="$(cd ../shared && pwd)"
+    export KSCHED_DATA
+fi
+
+# Hundreds of tests start ksched: where Python may keep no bytecode, each would compile it first.
+unset PYTHONDONTWRITEBYTECODE
+
+step() { printf '\n== [%d s] %s\n' "$SECONDS" "$*"; "$@"; }
+# shellcheck source=.ci/background.sh
+. .ci/background.sh
+
+# The tests write tens of thousands of small files, which can take minutes to delete from a disk.
+# Keep them in memory if there is room, and if the scripts among them may run there.
+scratch=${TMPDIR:-/tmp}
+if read -r bytes options < <(findmnt --noheadings --bytes --output AVAIL,OPTIONS /dev/shm 2>/dev/null); then
+    if ((bytes > 8 << 30)) && [[ $options != *noexec* ]]; then
+        scratch=/dev/shm
+    fi
+fi
+PYTEST_DEBUG_TEMPROOT=$(mktemp -d "$scratch/ksched.XXXXXX")
+export PYTEST_DEBUG_TEMPROOT
+trap 'stop_background; rm -rf "$PYTEST_DEBUG_TEMPROOT"' EXIT
+
+# provide PREFIX "PROGRAMS" PACKAGES...: install conda-forge's packages unless PREFIX has the programs.
+provide() {
+    local prefix=$1 programs conda
+    read -ra programs <<<"$2"
+    shift 2
+    if (cd "$prefix/bin" && ls "${programs[@]}") >/dev/null 2>&1; then
+        return
+    elif conda=$(command -v micromamba || command -v mamba || command -v conda); then
+        rm -rf "$prefix"
+        step "$conda" create --quiet --yes --prefix "$prefix" --override-channels -c conda-forge "$@"
+    elif ! hash "${programs[@]}"; then
+        echo "error: install micromamba or conda, or put ${programs[*]} on PATH" >&2
+        exit 2
+    fi
+}
+
+# All checks but README's command share an environment of their own, so they can run while that one installs.
+# Its Python is conda-forge's, since the machine's may have been built without optimizations.
+provide "$PWD/.cache/python" "python3 uv" python=3.11 uv
+python=$(PATH="$PWD/.cache/python/bin:$PATH" command -v python3)
+UV=$(PATH="$PWD/.cache/python/bin:$PATH" command -v uv)
+export UV UV_SYSTEM_CERTS=1
+bin=.cache/venv/bin
+step "$UV" venv --quiet --allow-existing --python "$python" .cache/venv
+step "$UV" pip install --quiet --python "$bin/python" -e ".[dev]"
+
+# Tests that need the Kubernetes programs or etcd fail here, where they would otherwise skip.
+provide_kubernetes() {
+    provide "$PWD/.cache/tools" "kubectl etcd kube-apiserver kube-scheduler kube-controller-manager" \
+        kubernetes-client kubernetes-server=1.34 etcd
+    export PATH="$PWD/.cache/tools/bin:$PATH" KSCHED_REQUIRE_PROGRAMS=1
+}
