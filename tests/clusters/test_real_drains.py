@@ -137,7 +137,8 @@ def changed_templates(seed, cluster):
     cluster.deploy("web", 8, 700)
 
 
-@pytest.mark.release
+@pytest.mark.slow
+@pytest.mark.sample(2)
 @pytest.mark.needs("kubectl", *PROGRAMS)
 @pytest.mark.parametrize(
     ("build", "most"),
