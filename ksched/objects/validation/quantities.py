@@ -29,6 +29,7 @@ COUNTED: Final = frozenset(
 _STANDARD: Final = COUNTED | {
     *CONTAINER_RESOURCES,
     "storage",
+    "requests.storage",
     *(f"{part}.{name}" for part in ("requests", "limits") for name in CONTAINER_RESOURCES),
 }
 """The standard resource names without a domain."""
