@@ -170,7 +170,8 @@ class DaemonSetController(Controller):
         placement = DaemonNodes(daemon_set.spec.template.spec)
         by_node = yield from self._by_node(daemon_set)
         wanted = {node.name for node in self._nodes.list() if placement.on(node)[0]}
-        by_node |= {name: [] for name in sorted(wanted - by_node.keys())}
+        # Upstream's order is random. This one does not depend on the order in which the pods were observed.
+        by_node = {name: by_node.get(name, []) for name in sorted(wanted | by_node.keys())}
         rollout = DaemonRollout(
             daemon_set, digest, lambda pod: self._is_available(daemon_set, pod), wanted.__contains__
         )
