@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import partial
 from itertools import count
 from pathlib import Path
 
 from ksched.cluster.apiserver.config import ApiServerConfig
-from ksched.cluster.apiserver.registry import Resource
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.events import Recorder
 from ksched.cluster.controllers.config import ControllersConfig
-from ksched.cluster.etcd.ops import PutIf
 from ksched.cluster.kubelet import Containerd, KubeletConfig
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.common.times import format_timestamp
@@ -22,7 +19,7 @@ from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.given_policy import given_policy
 from ksched.framework import SchedulerConfiguration
 from ksched.inspection.specs import spec_of_fragments
-from ksched.objects import KubeObject, Node, Pod, default, read_manifests
+from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.manifests import check_replicas
 from ksched.objects.unsimulated import UNSIMULATED
@@ -151,18 +148,12 @@ def load_snapshot(cluster: Cluster, path: Path) -> int:
     """Store a snapshot's objects unchanged, including status and UIDs, and return their number."""
     objects = read_manifests(path, also=[kind.model for kind in UNSIMULATED])
     check_replicas(objects, str(path))
-    _restore(cluster, objects)
-    cluster.run(cluster.kernel.now)
-    return len(objects)
-
-
-def _restore(cluster: Cluster, objects: Iterable[KubeObject]) -> None:
     for obj in objects:
-        kind = DECLARED[type(obj)]
-        if not kind.stored:
+        if not DECLARED[type(obj)].stored:
             continue
         if not obj.name:
             raise InputError(f"a {obj.KIND} has no name")
-        obj = default(obj)
-        key = Resource(kind).key(obj.metadata.namespace, obj.name)
-        cluster.etcd.submit(PutIf(key, obj, 0, cluster.api.sizes.of(obj)), lambda response, error: None)
+        cluster.api.serve(DECLARED[type(obj)])
+        cluster.api.restore(default(obj))
+    cluster.run(cluster.kernel.now)
+    return len(objects)

@@ -262,6 +262,11 @@ class ApiServer:
         else:
             put(None)
 
+    def restore(self, obj: KubeObject) -> None:
+        """Store an object of a snapshot with its UID and status, without admission, unless its name is taken."""
+        key = self._resources[type(obj)].key(obj.metadata.namespace, obj.name)
+        self.etcd.submit(PutIf(key, obj, 0, self.sizes.of(obj)), lambda response, error: None)
+
     def update(self, obj: KubeObject, then: Then) -> None:
         """Replace an object, all but its status; 409 Conflict when ``obj`` carries an outdated resourceVersion."""
         self._update(obj, None, then)

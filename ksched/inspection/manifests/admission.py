@@ -6,7 +6,7 @@ claims, volumes and budgets. Exported objects (with a UID) keep their state.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -27,7 +27,17 @@ from ksched.common.times import EPOCH
 from ksched.errors import nearest
 from ksched.inspection.manifests.missing import find_namespace
 from ksched.inspection.manifests.objects import Manifests
-from ksched.objects import LabelSelectorMatcher, Namespace, ObjectMeta, Pod, PriorityClass, default, pod_requests, shown
+from ksched.objects import (
+    KubeObject,
+    LabelSelectorMatcher,
+    Namespace,
+    ObjectMeta,
+    Pod,
+    PriorityClass,
+    default,
+    pod_requests,
+    shown,
+)
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.core.limits import ResourceQuota, RuntimeClass
 from ksched.objects.core.storage import (
@@ -82,7 +92,8 @@ def admit(given: Manifests, pod: Pod) -> tuple[Pod, str | None]:
         for plugin in plugins:
             plugin.check(pod, None)
         quotas = lookup.every("resourcequotas", pod.namespace)
-        check_quotas([_with_status(given, quota, pod) for quota in quotas], pod, None)
+        others = [other for other in given.every(Pod) if other.key != pod.key]
+        check_quotas([with_status(quota, others) for quota in quotas], pod, None)
     return pod, reasons[0] + _suggestion(given, pod, reasons[0]) if reasons else None
 
 
@@ -105,9 +116,9 @@ def _collect_rejection(reasons: list[str]) -> Iterator[None]:
         reasons.append(error.message.split(" is forbidden: ", 1)[-1])
 
 
-def _with_status(given: Manifests, quota: ResourceQuota, pod: Pod) -> ResourceQuota:
-    """Complete a quota's status from the other pods, as the quota controller would."""
-    used = total_usage(quota, (other for other in given.every(Pod) if other.key != pod.key))
+def with_status(quota: ResourceQuota, objects: Iterable[KubeObject]) -> ResourceQuota:
+    """Complete a quota's status from these objects, as the quota controller would."""
+    used = total_usage(quota, objects)
     status = quota.status
     return quota.replaced(status=status.replaced(hard=status.hard or quota.spec.hard, used={**used, **status.used}))
 

@@ -16,7 +16,8 @@ from ksched.framework.plugin_watch import unknown_names_of
 from ksched.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.inspection.manifests.missing import find_missing
 from ksched.inspection.manifests.objects import Manifests
-from ksched.inspection.manifests.target import PodToExplain, add_gang, find, find_replicas
+from ksched.inspection.manifests.replicas import describe_replicas
+from ksched.inspection.manifests.target import PodToExplain, add_gang, find, next_pod
 from ksched.inspection.manifests.warnings import find_choice, find_warnings, why_not_started
 from ksched.objects import KubeObject, Node, Pod
 from ksched.objects.apis.apps import DaemonSet, StatefulSet
@@ -104,7 +105,9 @@ def explain_objects(
     kubernetes = kubernetes or version_of_nodes(given.every(Node))
     configuration = configuration or default_configuration(kubernetes)
     features = configuration.kubernetes.features
-    target = find(given, pod_name)
+    subject = find(given, pod_name)
+    existing = list(given)  # without what is added below for the one pod
+    target = next_pod(given, subject)
     added: tuple[str, ...] = ()
     refused = None
     if not target.pod.metadata.uid:
@@ -128,11 +131,22 @@ def explain_objects(
     else:
         explanation = replace(explanation, refused=refused)
     coming: Iterable[str] = ()
-    if target.workload is not None and refused is None:
-        coming = find_replicas(given, framework, pod, target.workload)
+    # A rollout may free quota. Any other refusal applies to all replicas.
+    if not isinstance(subject, Pod) and (refused is None or refused.startswith("exceeded quota")):
+        stored = _as_stored(given, existing, framework)
+        coming = describe_replicas(subject, given.previous(subject), stored, configuration, seed)
     return replace(
         explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
     )
+
+
+def _as_stored(given: Manifests, objects: list[KubeObject], framework: Framework) -> Iterator[KubeObject]:
+    """Yield the objects, with pods as the api-server would have stored them."""
+    for obj in objects:
+        if not isinstance(obj, Pod):
+            yield obj
+        elif obj.key not in given.out_of_range:
+            yield given.admitted(obj, framework.profile.features)
 
 
 def _explain_unbound(

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TypeVar
+from collections.abc import Iterable, Iterator
+from typing import Any, TypeVar, cast
 
 from ksched.cluster.apiserver.registry import resource_name
 from ksched.common.nouns import count
@@ -14,7 +14,7 @@ from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
 from ksched.framework.kubernetes.version import Features
 from ksched.framework.listers import Listers
-from ksched.objects import KubeObject, Namespace, Node, Pod, PriorityClass, default, validate
+from ksched.objects import Deployment, KubeObject, Namespace, Node, Pod, PriorityClass, StatefulSet, default, validate
 from ksched.objects import unsimulated as unsimulated  # declares the kinds that admission reads
 from ksched.objects.apis.scheduling import with_priority
 from ksched.objects.core.label_keys import merge_label_keys
@@ -38,6 +38,10 @@ class Manifests:
         self.notes: list[str] = []
         self.without_phase: set[str] = set()
         """Keys of the claims without a stated phase."""
+        self.out_of_range: set[str] = set()
+        """Keys of the pods that the node table omits because of their requests."""
+        self._overridden: dict[tuple[str, str], KubeObject] = {}
+        self._without_replicas: set[tuple[str, str]] = set()
         for obj in objects:
             self._add(obj)
 
@@ -46,6 +50,8 @@ class Manifests:
             obj = default(obj)
         elif not obj.metadata.uid:
             phase = obj.status.phase if isinstance(obj, PersistentVolumeClaim) else ""
+            if isinstance(obj, Deployment | StatefulSet) and obj.spec.replicas is None:
+                self._without_replicas.add((obj.KIND, obj.key))
             obj = default(obj)
             if phase is None:
                 self.without_phase.add(obj.key)
@@ -56,10 +62,24 @@ class Manifests:
         if other is not None and other.metadata.uid != obj.metadata.uid:
             # A manifest overrides the exported object of the same name, as if it were applied.
             self.notes.append(f"{obj.KIND} {obj.key} is taken from the manifest, not from the cluster")
-            obj = obj if other.metadata.uid else other
+            obj = self._applied(obj, other) if other.metadata.uid else self._applied(other, obj)
         elif other is not None and not obj.metadata.uid:
             raise InputError(f"{obj.KIND} {obj.key} is given twice", hint="define each object only once")
         others[obj.key] = obj
+
+    def _applied(self, manifest: Any, exported: Any) -> Any:
+        """Override an exported object. As in ``kubectl apply``, its replicas stay if the manifest omits them."""
+        self._overridden[manifest.KIND, manifest.key] = exported
+        if (manifest.KIND, manifest.key) in self._without_replicas:
+            return manifest.replaced(spec=manifest.spec.replaced(replicas=exported.spec.replicas))
+        return manifest
+
+    def __iter__(self) -> Iterator[KubeObject]:
+        return (obj for objects in self._objects.values() for obj in objects.values())
+
+    def previous(self, obj: K) -> K:
+        """Return the exported object that a manifest overrides, or else the object itself."""
+        return cast(K, self._overridden.get((obj.KIND, obj.key), obj))
 
     def every(self, kind: type[K]) -> list[K]:
         """Return the objects of a kind, in input order."""
@@ -134,6 +154,7 @@ class Manifests:
                     table.add_pod(view, pod.spec.node_name)
                 except InputError:
                     left_out[_OUT_OF_RANGE].append(pod.key)
+        self.out_of_range = set(left_out[_OUT_OF_RANGE])
         for why, keys in left_out.items():
             if keys:
                 self.notes.append(f"{count(len(keys), 'pod')} left out because {why}: {first(sorted(keys))}")

@@ -1,11 +1,10 @@
-"""The pod to explain (an existing one, or a workload's next pod), and the replicas and gang members that come with it.
+"""The pod to explain (an existing one, or a workload's next pod), and the gang members that come with it.
 
 Upstream: pkg/controller/{deployment,statefulset,daemon,job}.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
@@ -15,9 +14,7 @@ from ksched.cluster.controllers.apps import daemon_pods, stateful_pods
 from ksched.cluster.controllers.apps.deployment import new_replica_set
 from ksched.cluster.controllers.apps.revisions import template_hash
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
-from ksched.common.nouns import count
 from ksched.errors import InputError, nearest
-from ksched.framework.explain.obstacles import first
 from ksched.framework.framework import Framework
 from ksched.framework.gangs import tracked_gang
 from ksched.inspection.manifests.objects import Manifests
@@ -64,23 +61,21 @@ class PodToExplain:
         return f"{'a pod' if kind == 'DaemonSet' else 'the next pod'} of {kind} {self.workload.key}"
 
 
-def find(given: Manifests, name: str) -> PodToExplain:
+def find(given: Manifests, name: str) -> KubeObject:
     """Resolve "web-0", "shop/web-0", "web", "deployment/web" or "shop/deploy/web", or raise InputError.
 
     A name without a namespace is looked up in "default", or else in the only namespace that has it.
     """
     pod = given.get(Pod, name if "/" in name else f"{DEFAULT_NAMESPACE}/{name}")
     if pod is not None:
-        return _of_pod(pod)
+        return pod
     space, kinds, plain = _parts(name)
     found = [obj for kind in kinds for obj in given.every(kind) if obj.name == plain and space in (None, obj.namespace)]
     at_home = [obj for obj in found if obj.namespace == DEFAULT_NAMESPACE]
     found = found if len(found) == 1 else at_home if space is None else found
     if not found:
         raise _unknown(given, name)
-    if isinstance(found[0], Pod):
-        return _of_pod(found[0])
-    return next_pod(given, found[0])
+    return found[0]
 
 
 def _parts(name: str) -> tuple[str | None, tuple[type[KubeObject], ...], str]:
@@ -114,7 +109,9 @@ def _of_pod(pod: Pod) -> PodToExplain:
 
 
 def next_pod(given: Manifests, workload: KubeObject) -> PodToExplain:
-    """Return the next pod that the controller of ``workload`` would create."""
+    """Return the next pod that the controller of ``workload`` would create. A pod stands for itself."""
+    if isinstance(workload, Pod):
+        return _of_pod(workload)
     if isinstance(workload, Deployment):
         replica_set = _newest(given, workload) or new_replica_set(workload, [])
         return PodToExplain(_named(_from_template(replica_set), workload), workload, (replica_set,))
@@ -122,16 +119,22 @@ def next_pod(given: Manifests, workload: KubeObject) -> PodToExplain:
         return _of_stateful_set(given, workload)
     if isinstance(workload, DaemonSet):
         pod = daemon_pods.unpinned_pod(workload, template_hash(workload.spec.template, workload.status.collision_count))
-        own = (other for other in given.every(Pod) if _is_owned(other, workload))
+        own = (other for other in given.every(Pod) if is_owned(other, workload))
         return PodToExplain(_named(pod, workload), workload, instead_of=frozenset(other.key for other in own))
     owner = workload
     if isinstance(workload, CronJob):
-        meta = ObjectMeta(name=workload.name, namespace=workload.namespace)
-        owner = Job(metadata=meta, spec=workload.spec.job_template.spec)
+        owner = next_job(workload)
     if isinstance(owner, Job):
         owner = generate_selector(owner.replaced(metadata=owner.metadata.replaced(uid=owner.metadata.uid or "new")))
     assert isinstance(owner, Job | ReplicaSet | ReplicationController)
     return PodToExplain(_named(_from_template(owner), workload), workload)
+
+
+def next_job(cron_job: CronJob) -> Job:
+    """Return a Job of a CronJob, under the CronJob's name."""
+    template = cron_job.spec.job_template
+    meta = ObjectMeta(name=cron_job.name, namespace=cron_job.namespace, labels=template.metadata.labels)
+    return Job(metadata=meta, spec=template.spec)
 
 
 def _from_template(owner: Job | ReplicaSet | ReplicationController) -> Pod:
@@ -145,7 +148,8 @@ def _named(pod: Pod, workload: KubeObject) -> Pod:
     return default(pod.replaced(metadata=pod.metadata.replaced(name=workload.name)))
 
 
-def _is_owned(obj: KubeObject, owner: KubeObject) -> bool:
+def is_owned(obj: KubeObject, owner: KubeObject) -> bool:
+    """Return whether an object names this controller. Manifests have no UIDs to compare."""
     reference = obj.metadata.controller
     return (
         reference is not None
@@ -156,7 +160,7 @@ def _is_owned(obj: KubeObject, owner: KubeObject) -> bool:
 
 def _newest(given: Manifests, deployment: Deployment) -> ReplicaSet | None:
     """Return the ReplicaSet whose pods are those of the Deployment's present template."""
-    sets = [one for one in given.every(ReplicaSet) if _is_owned(one, deployment)]
+    sets = [one for one in given.every(ReplicaSet) if is_owned(one, deployment)]
     sets = [one for one in sets if one.spec.template.spec == deployment.spec.template.spec]
     return max(sets, key=lambda one: int(one.metadata.annotations.get(REVISION_ANNOTATION, "0")), default=None)
 
@@ -204,41 +208,13 @@ def _class(given: Manifests, claim: PersistentVolumeClaim) -> StorageClass | Non
     return default_storage_class(given.every(StorageClass))
 
 
-_MOST = 500
-"""Maximum number of replicas to try."""
-
-
-def find_replicas(given: Manifests, framework: Framework, pod: PodView, workload: KubeObject) -> Iterator[str]:
-    """Describe a workload that lacks several replicas or creates none. The table is left unchanged."""
-    if isinstance(workload, Job | CronJob) and workload.spec.suspend:
-        yield f"{workload.KIND} {workload.name} is suspended (spec.suspend): it creates no pods until that is false"
-        return
-    wanted = _wanted(workload)
-    if wanted == 0:
-        yield f"{workload.KIND} {workload.name} requests no pods: spec.replicas or spec.parallelism is 0"
-    if not wanted:
-        return
-    running = sum(bool(other.spec.node_name) for other in _own(given, workload))
-    lacking = min(wanted - running, _MOST)
-    have = f"{running} of {count(wanted, 'pod')} have a node"
-    if lacking < 2:
-        if lacking == 1 < wanted:
-            yield have
-        return
-    nodes, message = _fill(framework, pod, lacking)
-    if len(nodes) == lacking:
-        yield f"{have}; there is capacity for the other {lacking}"
-    else:
-        where = [f"{number} on {node}" for node, number in Counter(nodes).items()]
-        places = f" ({first(where)})" if nodes else ""
-        yield f"{have}; there is capacity for {len(nodes)} more{places}, then {message}"
-
-
-def _wanted(workload: KubeObject) -> int | None:
+def wanted_pods(workload: KubeObject) -> int | None:
+    """Return how many pods a workload runs at once, if its spec says so."""
     if isinstance(workload, Job):
-        left = (workload.spec.completions or _MOST) - (workload.status.succeeded or 0)
-        parallelism = workload.spec.parallelism
-        return min(1 if parallelism is None else parallelism, left)
+        parallelism = 1 if workload.spec.parallelism is None else workload.spec.parallelism
+        if workload.spec.completions is None:
+            return parallelism
+        return min(parallelism, workload.spec.completions - (workload.status.succeeded or 0))
     if isinstance(workload, Deployment | StatefulSet | ReplicaSet | ReplicationController):
         return 1 if workload.spec.replicas is None else workload.spec.replicas
     return None
@@ -255,26 +231,6 @@ def _own(given: Manifests, workload: KubeObject) -> Iterator[Pod]:
         mine = pod.namespace == workload.namespace and matcher.matches(pod.metadata.labels)
         if mine and pod.status.phase not in FINISHED:
             yield pod
-
-
-def _fill(framework: Framework, pod: PodView, number: int) -> tuple[list[str], str]:
-    """Place replicas until one fails; return their nodes and the failure."""
-    placed: list[tuple[PodView, str]] = []
-    message = ""
-    try:
-        for index in range(number):
-            meta = pod.pod.metadata.replaced(name=f"{pod.name}-{index}", uid=None)
-            copy = PodView(pod.pod.replaced(metadata=meta))
-            decision = framework.schedule(copy)
-            if decision.node is None:
-                message = decision.message()
-                break
-            framework.table.add_pod(copy, decision.node)
-            placed.append((copy, decision.node))
-    finally:
-        for copy, _ in placed:
-            framework.table.remove_pod(copy.uid)
-    return [node for _, node in placed], message
 
 
 def add_gang(given: Manifests, framework: Framework, target: PodToExplain, pod: PodView) -> tuple[str, ...]:
@@ -297,6 +253,6 @@ def _others(given: Manifests, target: PodToExplain, pod: PodView) -> Iterator[Po
         if is_member and other.status.phase not in FINISHED and other.key not in (pod.key, *target.instead_of):
             is_alike = other.spec.containers == pod.spec.containers and not other.spec.node_name
             yield PodView(other.replaced(spec=pod.spec) if is_alike else other)
-    if target.workload is not None and (wanted := _wanted(target.workload)):
+    if target.workload is not None and (wanted := wanted_pods(target.workload)):
         for index in range(1, wanted - len(list(_own(given, target.workload)))):
             yield PodView(pod.pod.replaced(metadata=pod.pod.metadata.replaced(name=f"{pod.name}+{index}", uid=None)))

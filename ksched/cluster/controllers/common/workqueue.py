@@ -147,6 +147,7 @@ class WorkQueue:
         self._processing: dict[Key, None] = {}
         self._delayed: dict[Key, Timer] = {}
         self._scheduled = False
+        self._is_shut_down = False
 
     def add(self, key: Key) -> None:
         """Sync ``key`` as soon as a worker is free."""
@@ -180,6 +181,10 @@ class WorkQueue:
         self._bucket_full_at = max(self._bucket_full_at, now) + token_every
         self.add_after(key, max(own, self._bucket_full_at - config.burst * token_every - now))
 
+    def shut_down(self) -> None:
+        """Start no further sync."""
+        self._is_shut_down = True
+
     def _due(self, key: Key) -> None:
         del self._delayed[key]
         self.add(key)
@@ -191,7 +196,7 @@ class WorkQueue:
 
     def _work(self) -> None:
         self._scheduled = False
-        while self._free and self._waiting:
+        while self._free and self._waiting and not self._is_shut_down:
             key = self._waiting.popleft()
             del self._dirty[key]
             self._processing[key] = None

@@ -58,12 +58,14 @@ class ResourceQuotaController(Controller):
         quota = self._quotas.get(*key)
         if quota is None:
             return
-        hard = quota.spec.hard
-        stores = [self._context.informer(kind.model).store for kind in self._kinds() if _concerns(kind, hard)]
-        used = total_usage(quota, (obj for store in stores for obj in store.values()))
-        status = quota.status.replaced(hard=hard, used=used)
+        status = quota.status.replaced(hard=quota.spec.hard, used=self._used(quota))
         if (status.hard, status.used) != (quota.status.hard, quota.status.used):
             yield from if_found(self._client.update_status, quota.replaced(status=status))
+
+    def _used(self, quota: ResourceQuota) -> Amounts:
+        kinds = [kind for kind in self._kinds() if _concerns(kind, quota.spec.hard)]
+        stores = [self._context.informer(kind.model).store for kind in kinds]
+        return total_usage(quota, (obj for store in stores for obj in store.values()))
 
 
 def _concerns(kind: Kind[Any], hard: Amounts) -> bool:
