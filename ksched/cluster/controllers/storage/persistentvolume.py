@@ -58,13 +58,15 @@ def provisioned_volume(
     """
     name = f"pvc-{claim.metadata.uid}"
     terms = _terms_of_node(storage_class, node, csi_node) if node is not None else _terms_of_class(storage_class)
+    # A provisioner such as rancher.io/local-path is not a valid name of a CSI driver.
+    driver = (storage_class.provisioner or "").replace("/", ".")
     spec = PersistentVolumeSpec(
         capacity={STORAGE: requested(claim)},
         access_modes=claim.spec.access_modes,
         persistent_volume_reclaim_policy=storage_class.reclaim_policy or "Delete",
         storage_class_name=class_of(claim),
         volume_mode=claim.spec.volume_mode,
-        csi=CSIPersistentVolumeSource(driver=storage_class.provisioner, volume_handle=name),
+        csi=CSIPersistentVolumeSource(driver=driver, volume_handle=name),
     )
     if terms:
         spec = spec.replaced(node_affinity=VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)))
