@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any, TypeVar
+from uuid import NAMESPACE_URL, uuid5
 
 from ksched.cluster.controllers.apps import rollout, stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, data_of, template_hash
@@ -29,7 +30,8 @@ def with_uid(obj: K) -> K:
     """Give an object a UID if it has none."""
     if obj.metadata.uid:
         return obj
-    return obj.replaced(metadata=obj.metadata.replaced(uid=f"{obj.KIND}/{obj.key}"))
+    uid = uuid5(NAMESPACE_URL, f"{obj.KIND}/{obj.key}")
+    return obj.replaced(metadata=obj.metadata.replaced(uid=str(uid)))
 
 
 def with_dependents(workload: Any, previous: Any, objects: Sequence[KubeObject]) -> list[Any]:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from ksched.cluster.apiserver.pod_resources import Amounts
+from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.controllers.apps.daemonset import DaemonSetController
 from ksched.cluster.controllers.apps.deployment import DeploymentController
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
@@ -44,6 +45,7 @@ from ksched.objects.machinery.meta import Condition, ObjectReference
 from ksched.objects.wellknown import RUNNING
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.sim.streams import Streams
 
 _CONTROLLERS: dict[str, tuple[Callable[[Context], Controller], ...]] = {
     "Deployment": (ReplicaSetController, DeploymentController),
@@ -53,6 +55,8 @@ _CONTROLLERS: dict[str, tuple[Callable[[Context], Controller], ...]] = {
     "DaemonSet": (DaemonSetController,),
     "Job": (JobController,),
 }
+_NAME_SEEDS = 2**31
+"""Keeps new UIDs apart from those in a snapshot of ``ksched serve``."""
 _LONG_AGO = "2000-01-01T00:00:00Z"
 """Since when existing pods have been ready, so that minReadySeconds has passed."""
 
@@ -78,6 +82,7 @@ class WorkloadModel:
             kubernetes=configuration.kubernetes.name,
         )
         self.cluster = build_cluster(options, _without_binders(configuration), seed=seed)
+        self.cluster.api.names = Names(Streams(seed + _NAME_SEEDS))
         self._context = Context(self.cluster.kernel, self.cluster.clock, self.cluster.client, ControllersConfig())
         self.failures = self._context.events = _CreationFailures(self.cluster.client, self.cluster.clock, enabled=True)
         self._controllers: list[Controller] = []

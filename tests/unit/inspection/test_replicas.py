@@ -92,6 +92,21 @@ def test_claims_count_against_a_quota_even_if_no_storage_class_is_given(named):
     assert remarks(node("a", 8), storage, stateful)[0] == Mentions("2 more", "exceeded quota: disks")
 
 
+def test_replicas_share_a_claim_that_is_provisioned_for_the_first():
+    fields = {"provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"}
+    local = manifest("StorageClass", "local", "storage.k8s.io/v1", **fields)
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "storageClassName": "local",
+    }
+    claim = manifest("PersistentVolumeClaim", "data", spec=spec)
+    web = workload(
+        "Deployment", 3, pod_spec={"volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]}
+    )
+    assert remarks(node("a", 8), local, claim, web)[0] == Mentions("the other 3")
+
+
 def configuration(folder, **fields):
     heading = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     (folder / "profile.yaml").write_text(yaml.safe_dump(heading | fields))
