@@ -65,8 +65,7 @@ def wait_for(holds):
         time.sleep(1)
 
 
-def start_kueue(plane, program, definitions):
-    (port,) = free_ports(1)
+def start_kueue(plane, program, definitions, port, frameworks=("batch/job",)):
     for file in sorted(definitions.glob("*.yaml")):
         definition = yaml.safe_load(file.read_text())
         spec = definition["spec"]
@@ -86,7 +85,7 @@ def start_kueue(plane, program, definitions):
         "metrics": {"bindAddress": "0"},
         "webhook": {"host": LOOPBACK, "port": port, "certDir": str(plane.folder)},
         "leaderElection": {"leaderElect": False},
-        "integrations": {"frameworks": ["batch/job"]},
+        "integrations": {"frameworks": frameworks},
         "featureGates": {"VisibilityOnDemand": False, "MultiKueue": False},
     }
     file = plane.folder / "kueue.json"
@@ -208,7 +207,7 @@ def main(program, definitions, folder, strategy):
         plane.start_controller_manager(["job"])
         for name in NODES:
             plane.add_node(name, {"cpu": "64", "memory": "256Gi", GPU: "8"}, {"pool": "gpu"})
-        stack.callback(start_kueue(plane, program, definitions).stop)
+        stack.callback(start_kueue(plane, program, definitions, *free_ports(1)).stop)
         create_queues(plane, strategy)
         stack.callback(start_recorder(plane, recording).stop, 10)
         wait_for(lambda: recording.exists() and '"MARK"' in recording.read_text())

@@ -201,6 +201,32 @@ def test_a_queue_lends_only_while_it_exists(lender, changes, expected):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("changing", "lasting"), [(queue(), LOCAL), (LOCAL, queue())])
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ([(30, "ADDED")], [30, 130, 230, 330]),
+        ([(0, "LISTED"), (50, "DELETED"), (170, "ADDED")], [0, 170, 270, 370]),
+        ([(0, "LISTED"), (150, "DELETED")], [0, 100]),
+    ],
+)
+def test_a_queue_admits_only_while_it_exists(changing, lasting, changes, expected):
+    trace = history(FLAVOR, lasting, later=[(time, change, changing) for time, change in changes])
+    jobs = ksched.start_trace(trace).finish()["jobs"]
+    assert sorted(jobs[jobs["state"] == "completed"]["wait_s"].round()) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("edits", [{"draw": 1}, {"load": 2}])
+def test_other_arrival_times_strand_no_job_outside_the_lifetime_of_its_queue(edits):
+    trace = history(FLAVOR, LOCAL, queue(), apart_s=10, later=[(1, "DELETED", queue())])
+    drawn = edit_trace(trace, TraceEdits.model_validate(edits))
+    states = ksched.start_trace(drawn).finish()["jobs"]["state"]
+    assert len(states) > 1
+    assert set(states) == {"completed"}
+
+
+@pytest.mark.slow
 def test_a_lifetime_moves_with_the_arrivals():
     trace = history(FLAVOR, LOCAL, queue(cohort="all"), apart_s=10, later=[(60, "ADDED", LENDER)])
     for edits, created_s in (({"load": 2}, 30), ({"from": "5s"}, 55)):

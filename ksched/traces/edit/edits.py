@@ -16,7 +16,7 @@ from ksched.traces.edit.machines import other_machines, resized
 from ksched.traces.edit.marks import JobMark, NodeMark, marked_jobs, marked_nodes
 from ksched.traces.edit.resampling import Unit, resampled
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved, window
-from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
+from ksched.traces.kubernetes.queue_lifetimes import always_admitting, with_moved_absences
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace, column, workload_rows
 
@@ -36,6 +36,7 @@ def faster(tables: Tables, factor: float) -> Change:
             was = column(result[name], time)
             result[name] = moved(result[name], (time,), np.rint(was / factor).astype(np.int64) - was)
     result = with_moved_absences(result, lambda time: time / factor)
+    result = always_admitting(result)
     span = (submit.max() - submit.min()) / 3.6e9
     return Change(result, f"the jobs of {span:,.4g} h arrive within {span / factor:,.4g} h")
 

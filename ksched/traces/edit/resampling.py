@@ -18,6 +18,7 @@ import pyarrow.compute as pc
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
+from ksched.traces.kubernetes.queue_lifetimes import always_admitting
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
 
@@ -48,6 +49,7 @@ def resampled(tables: Tables, by: Unit, draw: int, blocks: int | None = None) ->
         drawn = _blocks(offsets, blocks, random) if users is None else _of_users(offsets, users, random)
         parts = [(rows[chosen], shift) for chosen, shift in drawn]
     result = _assembled(tables, [(np.flatnonzero(stays), np.zeros(stays.sum(), dtype=np.int64)), *parts])
+    result = always_admitting(result)
     return Change(result, f"{result['workloads'].num_rows:,} jobs from {workloads.num_rows:,}")
 
 

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from ksched.common import nouns
 from ksched.objects.kueue_labels import QUEUE_NAME
 from ksched.objects.unmodelled import KUEUE_GROUP
-from ksched.traces.kubernetes.queue_lifetimes import LENDERS, QueueLifetimes, set_absences
+from ksched.traces.kubernetes.queue_lifetimes import TIMED_KINDS, QueueLifetimes, queue_name, set_absences
 from ksched.traces.kubernetes.queue_structure import check_structure
-from ksched.traces.kubernetes.reduction import Json, at, namespace_of, picked, reduced_object
+from ksched.traces.kubernetes.reduction import Json, at, picked, reduced_object
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -93,9 +93,7 @@ class QueueConfiguration:
     def add(self, manifest: Mapping[str, Any]) -> None:
         """Add or replace an object. A queue is stopped only if it was in all its states."""
         kind = manifest["kind"]
-        name = at(manifest, "metadata.name") or ""
-        if kind == "LocalQueue":
-            name = f"{namespace_of(manifest)}/{name}"
+        name = queue_name(manifest)
         check_structure(manifest, f"{kind} {name}")
         new = _blank(kind, name) | picked(reduced_object(manifest), ("spec", "value", "status"))
         spec = new["spec"]
@@ -177,12 +175,12 @@ class _Objects:
 
     def note_absences(self, lifetimes: QueueLifetimes, since: float, zero: float) -> None:
         absent = []
-        for kind in LENDERS:
-            for name, lender in self._objects[kind].items():
+        for kind in TIMED_KINDS:
+            for name, queue in self._objects[kind].items():
                 if times := lifetimes.absences(kind, name, since):
-                    set_absences(lender, (time - zero for time in times))
+                    set_absences(queue, (time - zero for time in times))
                     absent.append(f"{kind} {name}")
-        text = "queues were created or deleted: they lend quota only while they exist, but always admit their own jobs"
+        text = "queues were created or deleted: they admit jobs and lend quota only while they exist"
         self.warn("changed-quota", text, absent)
 
     def drop_unmodelled(self) -> None:

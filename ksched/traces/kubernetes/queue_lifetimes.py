@@ -1,4 +1,4 @@
-"""When the ClusterQueues and Cohorts of a history existed. A trace has that in :data:`QUEUE_ABSENCES`."""
+"""When the queues and Cohorts of a history existed. A trace has that in :data:`QUEUE_ABSENCES`."""
 
 from __future__ import annotations
 
@@ -10,11 +10,17 @@ from typing import Any
 
 import pyarrow as pa
 
-from ksched.objects.kueue_labels import QUEUE_ABSENCES, absences_of
-from ksched.traces.kubernetes.reduction import Json, at, canonical
+from ksched.objects.kueue_labels import ALWAYS_ADMITS, QUEUE_ABSENCES, absences_of
+from ksched.traces.kubernetes.reduction import Json, at, canonical, namespace_of
 from ksched.traces.trace import with_column
 
-LENDERS = ("ClusterQueue", "Cohort")
+TIMED_KINDS = ("ClusterQueue", "Cohort", "LocalQueue")
+
+
+def queue_name(manifest: Mapping[str, Any]) -> str:
+    """Return the name of one of Kueue's objects. That of a LocalQueue includes its namespace."""
+    name = at(manifest, "metadata.name") or ""
+    return f"{namespace_of(manifest)}/{name}" if manifest["kind"] == "LocalQueue" else name
 
 
 class QueueLifetimes:
@@ -25,7 +31,7 @@ class QueueLifetimes:
         """By kind and name, whether the object exists from each time on."""
 
     def _events_of(self, manifest: Mapping[str, Any]) -> dict[float, bool]:
-        return self._events[manifest["kind"], at(manifest, "metadata.name")]
+        return self._events[manifest["kind"], queue_name(manifest)]
 
     def create(self, time: float, manifest: Mapping[str, Any]) -> None:
         """Note an object's creation, unless its time is NaN."""
@@ -71,12 +77,21 @@ def move_absences(manifest: Json, new_time_us: Callable[[float], float]) -> None
 
 def with_moved_absences(tables: dict[str, pa.Table], new_time_us: Callable[[float], float]) -> dict[str, pa.Table]:
     """Apply :func:`move_absences` to the objects among a trace's tables."""
+    return _edited(tables, lambda manifest: move_absences(manifest, new_time_us))
+
+
+def always_admitting(tables: dict[str, pa.Table]) -> dict[str, pa.Table]:
+    """Let the queues among a trace's tables admit their jobs at any time. They still lend only while they exist."""
+    return _edited(tables, lambda manifest: manifest["metadata"]["annotations"].update({ALWAYS_ADMITS: "true"}))
+
+
+def _edited(tables: dict[str, pa.Table], edit: Callable[[Json], None]) -> dict[str, pa.Table]:
     if "objects" not in tables:
         return tables
     texts = tables["objects"]["manifest"].to_pylist()
     for row, text in enumerate(texts):
         if QUEUE_ABSENCES in text:
             manifest = json.loads(text)
-            move_absences(manifest, new_time_us)
+            edit(manifest)
             texts[row] = canonical(manifest)
     return tables | {"objects": with_column(tables["objects"], "manifest", texts)}

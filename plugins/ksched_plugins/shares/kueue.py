@@ -57,7 +57,7 @@ class Kueue:
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
         self._handover = Handover(args.handover_seconds)
-        self._lenders = Lenders(objects.absences, self._queues)
+        self._lenders = Lenders(objects, self._queues)
         self._jobs: dict[str, KueueJob] = {}
         """By the name of the workload."""
         self._awaits_topology = objects.has_topology
@@ -98,6 +98,9 @@ class Kueue:
             self._topology = self._admission.topology = TopologyAssignments.of(plan, self._jobs, self._queues.values())
             self._awaits_topology, self._submissions.uses_topology = False, self._topology is not None
         if self._lenders.advance(plan.now_s):
+            for job in self._open.values():
+                self._enqueue(job)
+                self._undecided.update(job.pods.values())
             self._retry_all()
         plan.wake_at(self._lenders.next_change_s)
         self._replace_lost(jobs)
@@ -109,6 +112,7 @@ class Kueue:
         self._charge_running(jobs, rows)
         for row in rows:
             self._submit(jobs, row)
+        rows += self._refill_groups(jobs)
         rows += self._follow_nodes(plan, jobs, rows)
         while self._changed:
             self._changed = False
@@ -144,9 +148,11 @@ class Kueue:
     # -- workloads ------------------------------------------------------------------------------------------
 
     def _keeps_quota(self, uid: str) -> bool:
-        """Return whether a pod was lost, and its workload holds its quota for the replacement."""
+        """Return whether the workload of a lost pod holds its quota for a replacement."""
         job = self._job_of.get(uid)
-        return job is not None and job.has_quota and self._submissions.will_be_replaced(job.key, uid)
+        if job is None or not job.has_quota:
+            return False
+        return self._submissions.will_be_replaced(job.key, uid) or self._submissions.groups.holds_quota(job.key, uid)
 
     def _replace_lost(self, jobs: JobTable) -> None:
         """Give the quota of lost pods to their replacements. A pod on a dead node may not be gone by then."""
@@ -157,6 +163,26 @@ class Kueue:
                         self._leave(self._job_of[uid], uid)
                     else:
                         self._replace(uid, pod, jobs.id.item(row))
+
+    def _refill_groups(self, jobs: JobTable) -> list[int]:
+        """Give the quota of a group's lost pods to its waiting pods of the same shape, and return their rows."""
+        rows = []
+        for lost in list(self._gone):
+            job = self._job_of[lost]
+            waiting = self._open.get(job.key)
+            if waiting is None or not job.has_quota or not self._submissions.groups.holds_quota(job.key, lost):
+                continue
+            requests = job.pod_sets[lost].requests
+            uid = next((uid for uid, pod_set in waiting.pod_sets.items() if pod_set.requests == requests), None)
+            if uid is None:
+                continue
+            rows += waiting.rows(jobs)
+            replacement = waiting.views[uid]
+            row_id = waiting.pods[uid]
+            self._leave(waiting, uid)
+            self._replace(lost, replacement, row_id)
+            self._created[job.key] = job.workload.created  # the group keeps its position
+        return rows
 
     def _replace(self, uid: str, replacement: PodView, row_id: int) -> None:
         job = self._job_of[uid]
@@ -287,7 +313,7 @@ class Kueue:
         return job
 
     def _create(self, pod: PodView, submission: Submission) -> KueueJob:
-        key, queue, priority, _, owner, min_pods = submission
+        key, queue, priority, _, owner, min_pods, local_queue = submission
         assert queue is not None
         if key not in self._created:
             self._created[key] = self._arrivals = self._arrivals + 1
@@ -297,7 +323,8 @@ class Kueue:
             self._additions += 1
             name, min_pods = f"{name}+{self._additions}", 1
         workload = Workload(name, {}, priority, self._created[key])
-        job = self._open[key] = self._jobs[name] = KueueJob(key, queue, workload, min_pods=min_pods)
+        job = KueueJob(key, queue, workload, min_pods=min_pods, local_queue=local_queue)
+        self._open[key] = self._jobs[name] = job
         if owner is not None:
             job.owner, job.min_pods = owner, 0
             job.owned = self._pod_set(pod, job)
@@ -357,9 +384,13 @@ class Kueue:
             job.queue.add(requests, pods)
             self._retry_after(job)
         else:
-            self._admission.remove(job.queue, job.workload)
-            if job.size >= job.min_pods:
-                self._admission.add(job.queue, job.workload)
+            self._enqueue(job)
+
+    def _enqueue(self, job: KueueJob) -> None:
+        """Let a pending workload compete for quota only if it has all its pods and its queues exist."""
+        self._admission.remove(job.queue, job.workload)
+        if job.size >= job.min_pods and not self._lenders.obstacle(job.local_queue, job.queue):
+            self._admission.add(job.queue, job.workload)
 
     def _stop(self, plan: JobPlan, jobs: JobTable, job: KueueJob, reason: str, preemptor: int | None = None) -> None:
         """Stop an evicted workload. A Job is suspended, so that its pods do not count toward its backoffLimit."""
@@ -472,6 +503,8 @@ class Kueue:
         topology = None if job.workload.evicted else self._topology
         if job.has_quota:
             return None if topology is None else topology.pod_obstacle(job, pod)
+        if absence := self._lenders.obstacle(job.local_queue, job.queue):
+            return absence
         if topology is not None and (obstacle := topology.lasting_obstacle(job)):
             plan.warn(f"jobs get no quota, and cause no scale-up: {obstacle}")
             return obstacle

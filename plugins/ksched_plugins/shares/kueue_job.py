@@ -24,6 +24,7 @@ class KueueJob:
     is_admitted: bool = False
     min_pods: int = 1
     """It is not considered for admission with fewer pods."""
+    local_queue: str = ""
     owner: Job | StatefulSet | None = None
     """If set, the workload holds quota for ``size`` pods of the set ``owned``, however many exist."""
     size: int = 0

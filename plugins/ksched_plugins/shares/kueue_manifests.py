@@ -11,7 +11,7 @@ from pydantic import ConfigDict, Field
 from ksched.documents import Document, KeyPath, each_document, validated
 from ksched.errors import InputError, nearest
 from ksched.objects import Taint, Toleration, find_untolerated
-from ksched.objects.kueue_labels import absences_of
+from ksched.objects.kueue_labels import ALWAYS_ADMITS, absences_of
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
@@ -92,6 +92,7 @@ class KueueObjects:
         self.priorities: dict[str, int] = {}
         self.absences: dict[tuple[str, str], list[float]] = {}
         """By kind and name."""
+        self.always_admitting: set[tuple[str, str]] = set()
         self._flavors: dict[str, tuple[Document, KeyPath, Mapping[str, Any]]] = {}
         self._places: dict[tuple[str, str], str | None] = {("ClusterQueue", name): None for name in args.cluster_queues}
         for document in _documents(args):
@@ -128,6 +129,8 @@ class KueueObjects:
             raise InputError(f"{kind} {key[1]} is defined twice", where=document.place(path))
         self._places[key] = document.place(path)
         self.absences[key] = absences_of(manifest.metadata.annotations)
+        if ALWAYS_ADMITS in manifest.metadata.annotations:
+            self.always_admitting.add(key)
         if isinstance(manifest, _PriorityClass):
             self.priorities[name] = manifest.value
         elif kind == "ClusterQueue":

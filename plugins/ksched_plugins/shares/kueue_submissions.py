@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ksched.framework.workloads import Workloads
-from ksched.objects import PODS, Deployment, Job, KubeObject, Namespace, ReplicaSet, StatefulSet
+from ksched.objects import PODS, Deployment, Job, KubeObject, Namespace, Pod, ReplicaSet, StatefulSet
 from ksched.objects.gpu import GPU_MILLI
 from ksched.objects.kueue_labels import (
     MANAGED,
@@ -29,6 +29,7 @@ from ksched_plugins.shares.flavors import mismatch, pod_set_of, topology_mismatc
 from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, requests_of
 from ksched_plugins.shares.owners import owner_of
+from ksched_plugins.shares.pod_groups import PodGroups, group_key
 from ksched_plugins.shares.quota import ClusterQueue, PodSet
 from ksched_plugins.topology.constraints import KEYS
 
@@ -54,6 +55,8 @@ class Submission(NamedTuple):
     owner: Job | StatefulSet | None = None
     """The workload that holds quota for all its pods, including those that do not exist yet."""
     min_pods: int = 1
+    local_queue: str = ""
+    """As "namespace/name", if a label names it."""
 
 
 class Submissions:
@@ -73,6 +76,8 @@ class Submissions:
         self._owners: dict[tuple[str, str, str], KubeObject] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._workloads: Workloads | None = None
+        self.groups = PodGroups()
+        self._watches_groups = False
         self._pod_sets: dict[tuple[str, bool], Memo[SpecInfo, PodSet]] = defaultdict(Memo)
         self._selectors = {
             name: LabelSelectorMatcher(LabelSelector.model_validate(spec.namespace_selector))
@@ -89,6 +94,12 @@ class Submissions:
             workloads.watch(Namespace, self._namespace_changed)
         for kind in (Job, Deployment, ReplicaSet, StatefulSet):
             workloads.watch(kind, self._owner_changed)
+
+    def _watch_groups(self) -> None:
+        """Watch all pods, from the first pod group on."""
+        if self._workloads is not None and not self._watches_groups:
+            self._watches_groups = True
+            self._workloads.watch(Pod, self.groups.pod_changed)
 
     def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> bool:
         if old is not None:
@@ -150,7 +161,9 @@ class Submissions:
         source = labelled or chain[0]
         namespace = pod.labels.get(SOURCE_NAMESPACE, pod.namespace)
         local = self._queue_name(namespace, source.metadata.labels)
-        return None if local is None else self._of_label(pod, source, namespace, local)
+        if local is None:
+            return None
+        return self._of_label(pod, source, namespace, local)._replace(local_queue=f"{namespace}/{local}")
 
     def pod_set(self, pod: PodView, queue: ClusterQueue) -> PodSet:
         """Return what a pod requests of a queue, and the flavors that it can use."""
@@ -202,7 +215,9 @@ class Submissions:
             total = pod.annotations.get(POD_GROUP_TOTAL, "")
             if not total.isdecimal() and WORKLOAD_ANNOTATION not in pod.annotations:
                 problem = problem or f"the pod group {group} needs a number in the annotation {POD_GROUP_TOTAL}"
-            key = (namespace, f"group/{group}")
+            if WORKLOAD_ANNOTATION not in pod.annotations:
+                self._watch_groups()
+            key = group_key(namespace, group)
             return Submission(key, queue, priority, problem, None, int(total) if total.isdecimal() else 1)
         is_whole = pod.gang is not None or (WORKLOAD_ANNOTATION in pod.annotations and MANAGED not in pod.labels)
         return Submission(

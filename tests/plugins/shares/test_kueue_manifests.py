@@ -140,6 +140,48 @@ def test_a_pod_group_may_be_named_in_an_annotation(tmp_path):
     assert Played(tmp_path, *queues(2), first, {"at": "3m"}, second).starts() == [3, 3]
 
 
+def member(name, behavior="run: 5m", **marks):
+    marks |= {"pod-group-name": "g", "pod-group-total-count": "2"}
+    annotations = {f"kueue.x-k8s.io/{key.replace('_', '-')}": value for key, value in marks.items()}
+    return pod(name, {QUEUE: "q"}, annotations=annotations | {"ksched.dev/containers": f"{{c: {{{behavior}}}}}"})
+
+
+FAILS = "run: 1m, exit: 1"
+REPLACED = [{"at": "3m"}, member("g3")]
+
+
+@pytest.mark.parametrize(
+    ("second", "steps", "group", "other"),
+    [
+        pytest.param(member("g2", "run: 1m"), [], [0, 0], [1], id="succeeded"),
+        pytest.param(member("g2", FAILS), REPLACED, [0, 0, 3], [5], id="failed"),
+        pytest.param(member("g2"), [{"at": "1m", "delete": ["Pod g2"]}, *REPLACED], [0, 0, 3], [5], id="deleted"),
+        pytest.param(member("g2"), [{"at": "1m", "delete": ["Pod g2"]}, member("g3")], [0, 0, 1], [5], id="at once"),
+        pytest.param(member("g2", "run: 1m", pod_group_serving="true"), REPLACED, [0, 0, 3], [5], id="serving"),
+        pytest.param(member("g2", FAILS), [{"at": "2m", "delete": ["Pod g1", "Pod g2"]}], [0, 0], [2], id="ended"),
+    ],
+)
+def test_a_pod_group_holds_the_quota_of_a_lost_pod(tmp_path, second, steps, group, other):
+    played = Played(tmp_path, *queues(2), member("g1"), second, {"at": "5s"}, job("other", 1), *steps)
+    assert (played.starts("g"), played.starts("other")) == (group, other)
+
+
+@pytest.mark.parametrize(("retriable", "starts"), [("true", []), ("false", [5, 5])])
+def test_a_failed_pod_group_ends_only_if_it_is_not_retriable(tmp_path, retriable, starts):
+    group = [member("g1"), member("g2", FAILS, retriable_in_group=retriable)]
+    assert Played(tmp_path, *queues(2), *group, {"at": "5s"}, job("other")).starts("other") == starts
+
+
+def test_a_pod_group_that_lost_all_its_pods_can_be_preempted(tmp_path):
+    objects = [
+        *queues(2, preemption={"withinClusterQueue": "LowerPriority"}),
+        kueue("WorkloadPriorityClass", "high", value=9),
+    ]
+    urgent = job("urgent", 2, {QUEUE: "q", "kueue.x-k8s.io/priority-class": "high"})
+    played = Played(tmp_path, *objects, member("g1", FAILS), member("g2", FAILS), {"at": "3m"}, urgent)
+    assert played.starts("urgent") == [3, 3]
+
+
 def test_the_default_local_queue_receives_workloads_without_a_label(tmp_path):
     assert Played(tmp_path, *queues(2, "default"), job("a", 2, {}), job("b", 2, {})).starts() == [0, 0, 2, 2]
 

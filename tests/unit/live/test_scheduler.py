@@ -254,6 +254,23 @@ async def test_kueue_charges_the_pods_that_ran_before_a_restart() -> None:
 
 
 @in_loop
+async def test_kueue_holds_the_quota_of_a_pod_group_for_a_replacement() -> None:
+    quota = {"resourceGroups": [{"flavors": [{"resources": [{"name": "cpu", "nominalQuota": 2}]}]}]}
+    labels = {"kueue.x-k8s.io/queue-name": "all"}
+    group = {"kueue.x-k8s.io/pod-group-name": "g", "kueue.x-k8s.io/pod-group-total-count": "2"}
+    async with live(cpu="8") as here:
+        await here.schedule(configuration=with_plugin("Kueue", {"clusterQueues": {"all": quota}}))
+        for name in ("kept", "lost"):
+            await here.create(make_pod(name, cpu=1, labels=labels, annotations=group))
+        await here.says("default/lost -> n0")
+        await here.create(make_pod("other", cpu=1, labels=labels))
+        await here.says("default/other waits")
+        await here.connection.request("DELETE", "/api/v1/namespaces/default/pods/lost", {"gracePeriodSeconds": 0})
+        await here.create(make_pod("replacement", cpu=1, labels=labels, annotations=group))
+        await here.says("default/replacement -> n0")
+
+
+@in_loop
 async def test_fair_share_charges_the_pods_that_ran_before_a_restart() -> None:
     async with live(cpu="2") as here:
         await here.create(make_pod("running", cpu=1, labels={USER_LABEL: "ann"}, node_name="n0"))
