@@ -45,9 +45,19 @@ def describe_replicas(
     elif workload.spec.template.spec.node_name:
         yield f"the pods of {title} are not counted: spec.nodeName bypasses the scheduler"
     else:
-        run = _Run(WorkloadModel(workload, previous, objects, configuration, seed))
+        existing = list(objects)
+        run = _Run(
+            WorkloadModel(_capped(workload, len(existing) + MAX_PODS + 1), previous, existing, configuration, seed)
+        )
         run.finish()
-        yield from _describe(run)
+        yield from _describe(run, wanted_pods(workload))
+
+
+def _capped(workload: KubeObject, replicas: int) -> KubeObject:
+    """Limit a StatefulSet, whose controller handles all replicas in one sync that cannot be stopped."""
+    if isinstance(workload, StatefulSet) and _wanted(workload) > replicas:
+        return workload.replaced(spec=workload.spec.replaced(replicas=replicas))
+    return workload
 
 
 class _Run:
@@ -123,10 +133,10 @@ def _new_and_old(model: WorkloadModel, workload: Any, pods: Iterable[Pod]) -> tu
     return new, [pod for pod in own if pod.key not in keys]
 
 
-def _describe(run: _Run) -> Iterator[str]:
+def _describe(run: _Run, requested: int | None) -> Iterator[str]:
     model = run.model
     workload = model.cluster.objects(type(model.workload)).get(model.workload.key, model.workload)
-    wanted = _wanted(workload)
+    wanted = requested or _wanted(workload)
     before = [obj for obj in model.initial if isinstance(obj, Pod) and obj.spec.node_name]
     after = model.cluster.pods()
     running, outdated = _new_and_old(model, workload, before)
