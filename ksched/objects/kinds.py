@@ -44,7 +44,12 @@ CUSTOM_KINDS: Final = {
 
 def default(obj: K) -> K:
     """Apply the API server's defaults. Idempotent: return ``obj`` itself if nothing is missing."""
-    defaults = DECLARED[type(obj)].defaults
+    return default_as(DECLARED[type(obj)], obj)
+
+
+def default_as(kind: Kind[K], obj: K) -> K:
+    """Apply the defaults of a kind, which need not be registered."""
+    defaults = kind.defaults
     if defaults is not None:
         obj = defaults(obj)
     if bool(obj.metadata.namespace) != type(obj).NAMESPACED:

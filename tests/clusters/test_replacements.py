@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 
 import pytest
 
@@ -104,6 +106,13 @@ def test_a_replacement_that_would_be_refused_keeps_its_node(tmp_path, kind, limi
     dump = cluster(template=spec(2000))
     dump.add(kind, "limit", "shop", spec=limit)
     assert rules(drained(dump, tmp_path)) == dict.fromkeys(kept, "no-replacement")
+
+
+def test_a_quota_counts_in_a_process_that_has_started_no_api_server(tmp_path):
+    dump = cluster()
+    dump.add("ResourceQuota", "limit", "shop", spec={"hard": {"pods": "2"}})
+    words = [sys.executable, "-m", "ksched", "capacity", dump.write(tmp_path), "-o", tmp_path / "out"]
+    assert b"shop/limit" in subprocess.run(words, capture_output=True, check=True).stdout
 
 
 def test_an_ordered_stateful_set_replaces_no_pod_after_an_unready_one(tmp_path):

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterator, Sequence
 
 from ksched.errors import InputError
-from ksched.objects import KubeObject, Pod, default
-from ksched.objects.core.limits import OF_ADMISSION
-from ksched.objects.kinds import KINDS
+from ksched.objects import KubeObject, Pod
+from ksched.objects.core.limits import LIMIT_RANGE, RESOURCE_QUOTA, RUNTIME_CLASS
+from ksched.objects.kinds import DECLARED, KINDS, default_as
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, TEMPLATE_HASH_LABEL
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
@@ -18,7 +18,8 @@ from ksched.traces.trace import Trace, per_trace
 CONTROLLERS_VERSION = "2"
 """The ``importer_version`` from which the trace of a dump has this table."""
 _WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
-_MODELS = {kind: KINDS[kind] for kind in (*_WORKLOADS, "PriorityClass")} | {model.KIND: model for model in OF_ADMISSION}
+_KINDS = {name: DECLARED[KINDS[name]] for name in (*_WORKLOADS, "PriorityClass")}
+_KINDS |= {"LimitRange": LIMIT_RANGE, "ResourceQuota": RESOURCE_QUOTA, "RuntimeClass": RUNTIME_CLASS}
 _METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
 
 
@@ -39,7 +40,7 @@ def controller_manifests(objects: Sequence[KubeObject], pods: Sequence[Pod]) -> 
             namespace = pod.namespace or DEFAULT_NAMESPACE
             owners.add((owner.kind, namespace, owner.name))
             owners.add(("Deployment", namespace, deployment_name(pod)))
-    for obj in sorted((obj for obj in objects if obj.KIND in _MODELS), key=lambda obj: (obj.KIND, obj.key)):
+    for obj in sorted((obj for obj in objects if obj.KIND in _KINDS), key=lambda obj: (obj.KIND, obj.key)):
         if obj.KIND not in _WORKLOADS or (obj.KIND, obj.namespace or DEFAULT_NAMESPACE, obj.name) in owners:
             manifest = allowed({**obj.to_dict(), "apiVersion": obj.API_VERSION, "kind": obj.KIND})
             yield {**manifest, "metadata": picked(manifest.get("metadata"), _METADATA)}
@@ -54,11 +55,13 @@ def recorded_controllers(trace: Trace) -> tuple[KubeObject, ...]:
     objects = []
     for number, row in enumerate(table.to_pylist(), 1):
         try:
-            objects.append(default(_MODELS[row["kind"]].model_validate(json.loads(row["manifest"]))))
+            kind = _KINDS[row["kind"]]
+            parsed = kind.model.model_validate(json.loads(row["manifest"]))
         except (KeyError, ValueError):
             where = f"{trace.where}: controllers, row {number}"
-            message = f"expected the JSON of one of: {', '.join(_MODELS)}"
+            message = f"expected the JSON of one of: {', '.join(_KINDS)}"
             raise InputError(message, where=where, hint="import the dump again") from None
+        objects.append(default_as(kind, parsed))
     return tuple(objects)
 
 
