@@ -44,7 +44,8 @@ CUSTOM_KINDS: Final = {
 
 def default(obj: K) -> K:
     """Apply the API server's defaults. Idempotent: return ``obj`` itself if nothing is missing."""
-    return default_as(DECLARED[type(obj)], obj)
+    kind: Kind[K] = DECLARED[type(obj)]
+    return default_as(kind, obj)
 
 
 def default_as(kind: Kind[K], obj: K) -> K:
