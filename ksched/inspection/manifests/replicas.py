@@ -25,7 +25,7 @@ from ksched.units import SECOND
 
 MAX_PODS = 10_000
 """The count stops after so many pods were created."""
-MAX_VISITS = 2_000_000
+MAX_VISITS = 500_000
 """The count also stops after so many visits to pods: a controller visits all replicas in each step of a rollout."""
 
 

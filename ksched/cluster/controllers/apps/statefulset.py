@@ -143,7 +143,10 @@ class StatefulSetController(Controller):
         """Separate desired from surplus pods, and build the missing ones."""
         wanted = ordinals(sync.set)
         known = {ordinal(pod): pod for pod in pods}
-        sync.replicas = [known.get(number) or self._new_pod(sync, number) for number in wanted]
+        for number in wanted:
+            sync.replicas.append(known.get(number) or self._new_pod(sync, number))
+            if number not in known and not sync.is_parallel:
+                break  # an ordered sync ends at the first pod that it has to create
         surplus = sorted((number for number in known if number >= 0 and number not in wanted), reverse=True)
         sync.surplus = [known[number] for number in surplus]
         in_order = (*sync.replicas, *reversed(sync.surplus))
