@@ -176,6 +176,24 @@ def test_a_snapshot_supplies_the_queues(monkeypatch):
     assert not record.warnings
 
 
+@pytest.mark.slow
+def test_a_stateful_set_waits_as_a_whole_and_keeps_its_quota_as_under_a_real_kueue():
+    """The recording is described in record_kueue_stateful_set.py."""
+    trace = ksched.load_trace("recording", data=Path(__file__).with_name("kueue-stateful-set.jsonl.gz"))
+    assert not trace.manifest.warnings
+    assert trace.workloads["gang_min"].to_pylist() == [2, 3, 2]
+    pods = trace.pods.to_pandas()
+    assert pods[pods["attempt"] > 0]["name"].tolist() == ["serve-1"]
+    real_s = pods.groupby("workload_id")["t_start"].min() / 1e6
+    jobs = ksched.start_trace(trace).finish()["jobs"]
+    replayed_s = jobs["t_start_us"] / 1e6
+    assert jobs["state"].tolist() == ["completed", "deleted", "completed"]
+    assert jobs["restarts"][1] > 0
+    # The real Kueue took five seconds for its first admission, which also delayed the StatefulSet.
+    assert replayed_s[1] == pytest.approx(real_s[1] - real_s[0], abs=3)
+    assert replayed_s[2] == pytest.approx(real_s[2], abs=3)
+
+
 LENDER = kueue("ClusterQueue", "lender", **quota(1), cohort="all")
 
 
