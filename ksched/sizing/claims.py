@@ -60,7 +60,7 @@ class RecordedDevices:
             else:
                 template = self._templates[f"{pod.namespace}/{wanted.resource_claim_template_name}"]
                 owner = OwnerReference(kind=Pod.KIND, name=pod.name, uid=pod.metadata.uid, controller=True)
-                name = f"{pod.name}:{wanted.name}"  # no recorded claim can have this name
+                name = f"{pod.name}.{wanted.name}.ksched.dev"  # valid, and unlike that of a recorded claim
                 metadata = ObjectMeta(name=name, namespace=pod.namespace, owner_references=(owner,))
                 claim = ResourceClaim(metadata=metadata, spec=template.spec.spec)
                 statuses.append(PodResourceClaimStatus(name=wanted.name, resource_claim_name=name))

@@ -123,7 +123,9 @@ class SizedCluster:
         self.daemon_pods: dict[str, list[PodView]] = {}
         self.unfit_daemons: dict[str, str] = {}
         """By DaemonSet, a node that it selects and does not fit."""
-        self._trace, self._max_pods, self._daemons = trace, max_pods, daemons(trace)
+        self.trace = trace
+        self._max_pods = max_pods
+        self._daemons = daemons(trace)
         self._tied: set[str] = set()
         self._cordoned: set[str] = set()
         self._names = set(trace.nodes["name"].to_pylist())
@@ -177,7 +179,7 @@ class SizedCluster:
         return replica.pod.uid in self.settled and replica.pod.key in self.rules.rejected
 
     def _pools(self) -> list[Pool]:
-        trace, found = self._trace, NodePools(self._trace.tables())
+        trace, found = self.trace, NodePools(self.trace.tables())
         rows = np.repeat(np.arange(len(found.pool)), column(trace.nodes, "count") * there_at_start(trace))
         nodes = cluster_nodes(trace, max_pods=self._max_pods)
         self._add_daemon_pods(nodes)
@@ -202,7 +204,7 @@ class SizedCluster:
             if pod is None:
                 self.unfit_daemons.setdefault(daemon.daemon_set.key, node.name)
             else:
-                self.daemon_pods[node.name].append(PodView(as_recorded(self._trace, daemon.row, pod)))
+                self.daemon_pods[node.name].append(PodView(as_recorded(self.trace, daemon.row, pod)))
 
     def free(self, node: Node) -> Counter[str]:
         """Return what a node offers beside its DaemonSet pods."""
@@ -213,7 +215,7 @@ class SizedCluster:
         return free
 
     def _replicas(self, pods: Sequence[tuple[int, Pod]]) -> list[Replica]:
-        trace = self._trace
+        trace = self.trace
         titles = workload_titles(trace)
         workloads = workload_rows(trace)
         nodes = recorded_nodes(trace)
@@ -343,7 +345,7 @@ class SizedCluster:
 
     def _new_node(self, row: Mapping[str, object], zone: str) -> Node:
         name = free_name(str(row["name"]), "more", self._names)
-        node, *beside = node_objects(self._trace, row, name, max_pods=self._max_pods)
+        node, *beside = node_objects(self.trace, row, name, max_pods=self._max_pods)
         assert isinstance(node, Node)
         self.objects += beside
         self._devices.add_slices(beside)

@@ -14,7 +14,6 @@ from ksched.framework.cycle import Cycle
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verdicts import Rejection
 from ksched.framework.listers import Listers
-from ksched.framework.protocols import is_shipped
 from ksched.objects import Namespace, Node, Quantity, Taint
 from ksched.objects.core.namespace import NAMESPACE_NAME_LABEL
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
@@ -77,7 +76,7 @@ class Packing:
         order = None
         for profile in profiles:
             framework = Framework(
-                _uncached(profile), table, seed=seed, tie_break=tie_break, objects=objects, order=order
+                uncached(profile), table, seed=seed, tie_break=tie_break, objects=objects, order=order
             )
             framework.explains = False
             framework.expect(cluster.expected)
@@ -200,10 +199,9 @@ class Packing:
         return pending
 
 
-def _uncached(profile: Profile) -> Profile:
+def uncached(profile: Profile) -> Profile:
     """Switch off the cache for a user's plugins: only a replay checks their node_local as it goes."""
-    classes = {enabled.plugin.name: enabled.plugin.cls for point in profile.points.values() for enabled in point}
-    own = {name for name, cls in classes.items() if not is_shipped(cls)}
+    own = {plugin.name for plugin in profile.plugins() if not plugin.record.is_shipped}
     return replace(profile, uncached=profile.uncached | own)
 
 

@@ -6,10 +6,12 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ksched.features.consolidation.reasons import Reason
+from ksched.objects import Node
 from ksched.sizing.cluster import IMMOVABLE, SizedCluster
 from ksched.sizing.limits import obstacle
 from ksched.sizing.packing import Pending
 from ksched.sizing.pool_search import NoSize, Pack, PoolSearch, PoolSizes
+from ksched.sizing.rehearsal import Setback
 
 
 class PoolPlan(NamedTuple):
@@ -36,12 +38,16 @@ class PoolPlanner:
         self,
         cluster: SizedCluster,
         pack: Pack,
+        rehearse: Callable[[Sequence[Node]], list[Setback]],
         seeds: Sequence[int],
         survive: str | None,
         progress: Callable[[str], object],
     ) -> None:
         self._cluster = cluster
         self._pack = pack
+        self._rehearse = rehearse
+        self._least = [0] * len(cluster.pools)
+        """The sizes below which a drain has left pods pending in the cluster model."""
         self._seeds = seeds
         self._survive = survive
         self._progress = progress
@@ -77,7 +83,7 @@ class PoolPlanner:
         return sum(node.name not in self._cluster.present for node in plan.sized.nodes)
 
     def _plan(self) -> PoolPlan:
-        """Search until some size is enough and leaves every DaemonSet a host."""
+        """Search until some size is enough, leaves every DaemonSet a host, and can be reached by a drain."""
         cluster = self._cluster
         while True:
             try:
@@ -88,16 +94,33 @@ class PoolPlanner:
                 continue
             reasons = cluster.rules.reasons(cluster.leaving(sized.nodes))
             if reasons.keys() <= cluster.reasons.keys():
+                reasons = self._failed_drains(sized)
+            if not reasons:
                 unplaceable = list(self._unplaceable.values())
                 return PoolPlan(sized, dict(cluster.reasons), unplaceable, list(self._unsaved.values()))
             cluster.reasons = reasons | cluster.reasons
+
+    def _failed_drains(self, sized: PoolSizes) -> dict[str, Reason]:
+        """Carry out a drain in the cluster model, and return the nodes that have to stay after all."""
+        cluster = self._cluster
+        if not (cluster.drain and cluster.removal_order(sized.nodes)):
+            return {}
+        self._progress(f"{len(sized.nodes):,} nodes: draining the others in the cluster model")
+        setbacks = self._rehearse(sized.nodes)
+        # Where capacity was short, the next search must not just remove another node instead.
+        short = {setback.node for setback in setbacks if setback.lacks_capacity}
+        for number, pool in enumerate(cluster.pools):
+            if more := sum(node.name in short for node in pool.nodes):
+                self._least[number] = sized.sizes[number] + more
+        return {setback.node: Reason(IMMOVABLE, setback.cause) for setback in reversed(setbacks)}
 
     def _search(self) -> PoolSizes:
         cluster = self._cluster
         cluster.order_nodes(self._hard_to_drain)
         replicas = [replica for replica in cluster.replicas if replica.pod.uid not in self._unplaceable]
         unsaved = [pending.replica for pending in self._unsaved.values()]
-        return PoolSearch(cluster, replicas, unsaved, self._pack, self._seeds, self._survive, self._progress).run()
+        search = PoolSearch(cluster, replicas, unsaved, self._pack, self._seeds, self._survive, self._progress)
+        return search.run(self._least)
 
     def _leave_in_place(self, hopeless: Sequence[Pending]) -> bool:
         """Use the recorded nodes of replicas that find none at any size. Return whether any of them has one.

@@ -98,8 +98,8 @@ class PoolSearch:
         self._largest = [max(pool.usable, bound.nodes) for pool, bound in zip(self._pools, self._bounds, strict=True)]
         self._form_groups(dict.fromkeys(replica.pools for replica in replicas))
 
-    def run(self) -> PoolSizes:
-        """Find the sizes.
+    def run(self, least: Sequence[int]) -> PoolSizes:
+        """Find the sizes, which are at ``least`` these.
 
         Raises:
             NoSize: No size is enough.
@@ -110,7 +110,7 @@ class PoolSearch:
         was_raised = False
         while True:
             try:
-                return self._search()
+                return self._search(least)
             except _TooLarge as error:
                 self._raise_largest(error.seed)
             # If this happens twice without a replica to blame, the groups influence each other.
@@ -242,7 +242,7 @@ class PoolSearch:
 
     # -- the search -------------------------------------------------------------------------------------------
 
-    def _search(self) -> PoolSizes:
+    def _search(self, least: Sequence[int]) -> PoolSizes:
         sizes, seed = [0] * len(self._pools), self._seeds[0]
         walks = {group: self._walk(group, sizes) for group in self._groups}
         for walk in walks.values():
@@ -258,6 +258,11 @@ class PoolSearch:
         while (found := self._limits(sizes)) is None:
             pass
         found = self._check(sizes, found)
+        for number, size in enumerate(least):
+            if sizes[number] < size:
+                sizes[number] = size
+                found[number] = "pods that stay pending in a simulated drain"
+        self._grow_for(self._seeds, sizes)
         bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
         answer = tuple(sizes)
         for number, pool in enumerate(self._pools):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
 
@@ -28,10 +29,11 @@ from ksched.sizing.budgets import is_ready
 from ksched.sizing.cluster import Replica, SizedCluster
 from ksched.sizing.drain_script import drain_flags
 from ksched.sizing.limits import named, obstacle
-from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon
+from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon, uncached
 from ksched.sizing.platforms import PLATFORM_LABELS
 from ksched.sizing.pool_plan import PoolPlan, PoolPlanner
 from ksched.sizing.pool_result import PoolAnswer, PoolCapacity, PoolSize
+from ksched.sizing.rehearsal import Rehearsal, Setback
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.tables.known_names import KnownNames
 from ksched.traces import Trace
@@ -144,11 +146,18 @@ def _planner(
         with PrivateCopy().active() as copy:
             return Packing(cluster, profiles_of(spec, copy), nodes, replicas, seed, tie_break)
 
+    def rehearse(nodes: Sequence[Node]) -> list[Setback]:
+        assert spec.scheduler is not None
+        with PrivateCopy().active():
+            configuration = spec.scheduler.load()
+            configuration = replace(configuration, profiles=tuple(map(uncached, configuration.profiles)))
+            return Rehearsal(cluster, configuration, nodes, seeds[0], tie_break).run()
+
     def show(text: str) -> None:
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
             sys.stderr.write(f"{policy}, {text}\n")
 
-    return PoolPlanner(cluster, pack, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
+    return PoolPlanner(cluster, pack, rehearse, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
 
 
 def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:

@@ -1,17 +1,11 @@
-"""The cluster model around one workload: the api-server, the scheduler, and the controllers that create its pods.
-
-The rest of the manifests stays as it is. Kubelets and node controllers do not run, because they would repair unready
-nodes and evict or refuse pods that the real cluster has. Instead, pods start and stop at once.
-"""
+"""The cluster model around one workload, with the controllers that create its pods. The rest stays as it is."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
 from typing import Any
 
 from ksched.cluster.apiserver.pod_resources import Amounts
-from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.controllers.apps.daemonset import DaemonSetController
 from ksched.cluster.controllers.apps.deployment import DeploymentController
 from ksched.cluster.controllers.apps.replicaset import ReplicaSetController, ReplicationManager
@@ -20,14 +14,12 @@ from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import NORMAL, Recorder
 from ksched.cluster.controllers.common.pods import is_finished
 from ksched.cluster.controllers.common.workqueue import Steps
-from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.jobs.job import JobController
 from ksched.cluster.controllers.lifecycle.garbagecollector import GarbageCollector
 from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
 from ksched.cluster.controllers.storage.claims import EphemeralVolumeController
 from ksched.cluster.controllers.storage.persistentvolume import PersistentVolumeController
 from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimController
-from ksched.cluster.kubelet.config import KubeletConfig
 from ksched.cluster.quota import total_usage
 from ksched.framework.configure.profile import SchedulerConfiguration
 from ksched.framework.gangs import tracked_gang
@@ -41,11 +33,8 @@ from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.storage import StorageClass
 from ksched.objects.core.volume_claims import class_of
 from ksched.objects.kinds import DECLARED
-from ksched.objects.machinery.meta import Condition, ObjectReference
-from ksched.objects.wellknown import RUNNING
-from ksched.runs.builder import build_cluster
-from ksched.runs.cluster_options import ClusterOptions
-from ksched.sim.streams import Streams
+from ksched.objects.machinery.meta import ObjectReference
+from ksched.runs.restored import RestoredCluster, as_running
 
 _CONTROLLERS: dict[str, tuple[Callable[[Context], Controller], ...]] = {
     "Deployment": (ReplicaSetController, DeploymentController),
@@ -55,10 +44,6 @@ _CONTROLLERS: dict[str, tuple[Callable[[Context], Controller], ...]] = {
     "DaemonSet": (DaemonSetController,),
     "Job": (JobController,),
 }
-_NAME_SEEDS = 2**31
-"""Keeps new UIDs apart from those in a snapshot of ``ksched serve``."""
-_LONG_AGO = "2000-01-01T00:00:00Z"
-"""Since when existing pods have been ready, so that minReadySeconds has passed."""
 
 
 class WorkloadModel:
@@ -76,29 +61,16 @@ class WorkloadModel:
         own = with_dependents(workload, previous, existing)
         self.workload = own[0]
         self.initial = [*_surroundings(own, existing), *map(_as_running, own), *_missing_classes(workload, existing)]
-        options = ClusterOptions(
-            controllers=ControllersConfig(enabled=False),
-            kubelet=KubeletConfig(enabled=False),
-            kubernetes=configuration.kubernetes.name,
-        )
-        self.cluster = build_cluster(options, _without_binders(configuration), seed=seed)
-        self.cluster.api.names = Names(Streams(seed + _NAME_SEEDS))
-        self._context = Context(self.cluster.kernel, self.cluster.clock, self.cluster.client, ControllersConfig())
+        self._restored = RestoredCluster(configuration, seed)
+        self.cluster = self._restored.cluster
+        self._context = self._restored.context
         self.failures = self._context.events = _CreationFailures(self.cluster.client, self.cluster.clock, enabled=True)
         self._controllers: list[Controller] = []
-        # A controller must not start before its informers have synced.
-        for kind in self._context.kinds():
-            self._context.informer(kind.model)
-        self.cluster.run(0)
 
     def start(self) -> None:
         """Restore the objects and start the controllers."""
         context = self._context
-        context.informer(Pod).add_handler(self._stop_if_deleted, self._pod_updated)
-        for obj in sorted(self.initial, key=_is_pending):
-            self.cluster.api.serve(DECLARED[type(obj)])
-            self.cluster.api.restore(obj.replaced(metadata=obj.metadata.replaced(finalizers=())))
-        self.cluster.run(0)
+        self._restored.restore(obj.replaced(metadata=obj.metadata.replaced(finalizers=())) for obj in self.initial)
         _QuotaController(context, self.initial)
         _Collector(context, self.initial)
         PersistentVolumeController(context)
@@ -113,34 +85,9 @@ class WorkloadModel:
         for controller in self._controllers:
             controller.queue.shut_down()
 
-    def _pod_updated(self, old: Pod, new: Pod) -> None:
-        if new.spec.node_name and not old.spec.node_name:
-            now = self.cluster.clock.timestamp()
-            self.cluster.client.patch(Pod, new.namespace, new.name, lambda pod: _ready(pod, now), subresource="status")
-        if old.metadata.deletion_timestamp is None:
-            self._stop_if_deleted(new)
-
-    def _stop_if_deleted(self, pod: Pod) -> None:
-        if pod.metadata.deletion_timestamp is not None:
-            self.cluster.client.delete(Pod, pod.namespace, pod.name, uid=pod.metadata.uid, grace_seconds=0)
-
-
-def _is_pending(obj: KubeObject) -> bool:
-    return isinstance(obj, Pod) and not obj.spec.node_name
-
-
-def _ready(pod: Pod, since: str) -> Pod:
-    condition = Condition(type="Ready", status="True", last_transition_time=since)
-    status = pod.status.replaced(phase=RUNNING, conditions=(condition,), start_time=pod.status.start_time or since)
-    return pod.replaced(status=status)
-
 
 def _as_running(obj: KubeObject) -> KubeObject:
-    if not isinstance(obj, Pod):
-        return obj
-    if _is_pending(obj):
-        return obj.replaced(status=obj.status.replaced(phase="Pending"))
-    return _ready(obj, _LONG_AGO)
+    return as_running(obj) if isinstance(obj, Pod) else obj
 
 
 def _surroundings(own: Sequence[Any], objects: Sequence[KubeObject]) -> Iterator[KubeObject]:
@@ -173,15 +120,6 @@ def _missing_classes(workload: Any, objects: Sequence[KubeObject]) -> Iterator[K
             annotations = {"storageclass.kubernetes.io/is-default-class": "true"}
             meta = ObjectMeta(name=class_of(claim) or "default", annotations=annotations)
             yield with_uid(default(StorageClass(metadata=meta, provisioner="ksched.dev/assumed")))
-
-
-def _without_binders(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
-    """Keep extenders from binding pods, which they would do in the real cluster."""
-    profiles = []
-    for profile in configuration.profiles:
-        extenders = tuple(extender.model_copy(update={"bind_verb": ""}) for extender in profile.extenders)
-        profiles.append(replace(profile, extenders=extenders))
-    return replace(configuration, profiles=tuple(profiles))
 
 
 class _CreationFailures(Recorder):

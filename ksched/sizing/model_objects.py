@@ -1,0 +1,138 @@
+"""The objects with which the cluster model continues from a snapshot.
+
+Each controller wants exactly the pods that it has, so that nothing happens but for the drain: no scaling, rollout or
+deadline. A ReplicaSet acts for a controller that the snapshot or the model lacks.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from ksched.cluster.controllers.apps import stateful_pods
+from ksched.cluster.controllers.common.pods import controller_reference
+from ksched.cluster.controllers.jobs.tracking import TRACKING_FINALIZER
+from ksched.inspection.manifests.dependents import with_uid
+from ksched.objects import Job, KubeObject, Node, ObjectMeta, Pod, StatefulSet, Taint, default
+from ksched.objects.apis.apps import ReplicaSet
+from ksched.objects.apis.batch import JobStatus
+from ksched.objects.apis.devices import ResourceClaim, ResourceClaimConsumerReference
+from ksched.objects.core.pod import PodTemplateSpec
+from ksched.objects.core.tolerations import NO_SCHEDULE
+from ksched.objects.machinery.meta import LabelSelector
+from ksched.objects.wellknown import COMPLETION_INDEX
+from ksched.runs.restored import as_running
+from ksched.sizing.budgets import is_ready
+from ksched.sizing.cluster import Replica, SizedCluster
+from ksched.traces.kubernetes.controllers import recorded_controllers
+from ksched.traces.nodes import CORDON_TAINT
+from ksched.traces.specs import priority_classes
+
+REPLICA = "ksched.dev/replica"
+"""The annotation of a pod and of its replacements that has the key of their replica."""
+_SELECTED_BY = "ksched.dev/controller"
+
+
+def model_objects(cluster: SizedCluster, kept: Sequence[Node]) -> list[KubeObject]:
+    """List a cluster's objects as they are once the new nodes have joined, and all but the ``kept`` are cordoned."""
+    nodes = [*kept, *map(_cordoned, cluster.removal_order(kept))]
+    daemon_pods = [pod.pod for node in nodes for pod in cluster.daemon_pods[node.name]]
+    pods = {replica.pod.key: _recorded_pod(replica) for replica in cluster.replicas}
+    claims = _reserved_claims(cluster.replicas, pods)
+    workloads = _with_controllers(list(pods.values()), recorded_controllers(cluster.trace))
+    # Claims and controllers come first, because the other objects include idle ones of the same names.
+    objects = [*claims, *workloads, *cluster.objects, *priority_classes(cluster.trace), *nodes, *daemon_pods]
+    return sorted(map(with_uid, objects), key=lambda obj: isinstance(obj, Pod))
+
+
+def _cordoned(node: Node) -> Node:
+    taints = (*node.spec.taints, Taint(key=CORDON_TAINT, effect=NO_SCHEDULE))
+    return node.replaced(spec=node.spec.replaced(unschedulable=True, taints=taints))
+
+
+def _recorded_pod(replica: Replica) -> Pod:
+    pod = with_uid(replica.pod.pod)
+    metadata = pod.metadata.replaced(annotations=pod.metadata.annotations | {REPLICA: replica.pod.key})
+    pod = pod.replaced(metadata=metadata, spec=pod.spec.replaced(node_name=replica.node))
+    if replica.node is None or is_ready(replica.pod):
+        return as_running(pod)
+    return pod
+
+
+def _reserved_claims(replicas: Sequence[Replica], pods: dict[str, Pod]) -> list[ResourceClaim]:
+    """List the device claims, reserved for their running pods, so that they are freed with the last of these."""
+    claims: dict[str, ResourceClaim] = {}
+    for replica in sorted(replicas, key=lambda replica: replica.node is None):
+        pod = pods[replica.pod.key]
+        for recorded in replica.claims:
+            claim = claims.setdefault(recorded.key, recorded)
+            if replica.node is not None:
+                consumer = ResourceClaimConsumerReference(resource=Pod.PLURAL, name=pod.name, uid=pod.metadata.uid)
+                status = claim.status.replaced(reserved_for=(*claim.status.reserved_for, consumer))
+                claims[claim.key] = claim.replaced(status=status)
+    return list(claims.values())
+
+
+def _with_controllers(pods: Sequence[Pod], controllers: Sequence[KubeObject]) -> Iterator[KubeObject]:
+    recorded = {(obj.KIND, obj.namespace, obj.name): obj for obj in controllers}
+    members: defaultdict[tuple[Any, ...], list[Pod]] = defaultdict(list)
+    for pod in pods:
+        if owner := pod.metadata.controller:
+            members[owner.kind, pod.namespace, owner.name].append(pod)
+        else:
+            yield pod
+    for number, (key, own) in enumerate(members.items()):
+        controller = recorded.get(key)
+        if isinstance(controller, Job):
+            yield from _job(controller, own)
+        elif isinstance(controller, StatefulSet) and _are_consecutive(controller, own):
+            yield from _stateful_set(controller, own)
+        else:
+            metadata = ObjectMeta(name=f"workload-{number}", namespace=own[0].namespace)
+            yield from _linked(ReplicaSet(metadata=metadata), own, replicas=len(own))
+
+
+def _linked(controller: Any, pods: Sequence[Pod], **spec: Any) -> list[Any]:
+    """Return a controller with some fields of its ``spec`` changed, followed by ``pods`` as the ones that it owns."""
+    metadata = ObjectMeta(name=controller.name, namespace=controller.namespace, generation=1)
+    controller = with_uid(controller.replaced(metadata=metadata))
+    labels = {_SELECTED_BY: controller.metadata.uid}
+    template = PodTemplateSpec(metadata=ObjectMeta(labels=labels), spec=pods[0].spec)
+    spec |= {"selector": LabelSelector(match_labels=labels), "template": template}
+    linked = [default(controller.replaced(spec=controller.spec.replaced(**spec)))]
+    owners = (controller_reference(controller),)
+    for pod in pods:
+        metadata = pod.metadata.replaced(labels=pod.metadata.labels | labels, owner_references=owners)
+        linked.append(pod.replaced(metadata=metadata))
+    return linked
+
+
+def _job(job: Job, pods: Sequence[Pod]) -> list[KubeObject]:
+    """Keep a Job's failures and its rules for them. Its remaining work is that of its present pods."""
+    tracked = []
+    for index, pod in enumerate(pods):
+        annotations = pod.metadata.annotations | {COMPLETION_INDEX: str(index)}
+        metadata = pod.metadata.replaced(annotations=annotations, finalizers=(TRACKING_FINALIZER,))
+        tracked.append(pod.replaced(metadata=metadata))
+    status = JobStatus(failed=job.status.failed)
+    spec: dict[str, Any] = dict.fromkeys(("active_deadline_seconds", "success_policy", "managed_by", "suspend"))
+    if job.spec.completions is None:  # a work queue, whose first success matters
+        status = status.replaced(succeeded=job.status.succeeded)
+    else:
+        spec["completions"] = len(pods)
+    return _linked(job.replaced(status=status), tracked, parallelism=len(pods), manual_selector=True, **spec)
+
+
+def _are_consecutive(stateful_set: StatefulSet, pods: Sequence[Pod]) -> bool:
+    first = stateful_pods.ordinals(stateful_set).start
+    return {pod.name for pod in pods} == {f"{stateful_set.name}-{first + offset}" for offset in range(len(pods))}
+
+
+def _stateful_set(stateful_set: StatefulSet, pods: Sequence[Pod]) -> list[KubeObject]:
+    """Keep the order in which a StatefulSet creates pods. Their volume claims exist already."""
+    assert stateful_set.spec.update_strategy is not None
+    strategy = stateful_set.spec.update_strategy.replaced(type="OnDelete", rolling_update=None)
+    spec = {"update_strategy": strategy, "volume_claim_templates": (), "min_ready_seconds": 0}
+    controller, *members = _linked(stateful_set, pods, replicas=len(pods), **spec)
+    return [controller, *(stateful_pods.corrected(controller, pod) for pod in members)]
