@@ -241,6 +241,7 @@ class Framework(BindingCycle):
             counts = counts_of(first)
             decision.feasible = counts[PASSES]
             decision.tally = Tally(self.verdicts, counts)
+        # The totals include rejected nodes, which must not be listed among the best.
         self._choose(decision, scored, evaluation.cycle, min(top, decision.feasible), tied)
         return True
 

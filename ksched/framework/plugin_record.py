@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from ksched.errors import InputError, KschedError
@@ -31,10 +32,13 @@ class Declaration(NamedTuple):
     hook: str | None
     """The hook that it concerns. A plugin without that hook may use the name for anything."""
     is_inherited: bool
+    shapes_profile: bool = False
+    """It is needed before the plugin has an instance. A flag that is a property counts as true until then."""
 
 
 def _flag(value: Any) -> bool:
-    if isinstance(value, str) or callable(value):  # either would count as true, whatever it says
+    is_array = getattr(value, "ndim", 0) > 0
+    if isinstance(value, str) or callable(value) or is_array:  # their truth value is not what they say
         raise ValueError("True or False")
     return bool(value)
 
@@ -46,7 +50,7 @@ def _sequence(value: Any) -> tuple[Any, ...]:
 
 
 def _pairs(value: Any) -> tuple[Any, ...]:
-    return tuple(value.items()) if isinstance(value, Mapping) else ()
+    return tuple(value.items()) if isinstance(value, Mapping) else ()  # the name is also natural for a wrapper's list
 
 
 def _stage(value: Any) -> str:
@@ -61,8 +65,11 @@ def _normalizer(value: Any) -> Any:
     return value
 
 
-def _setting(default: Any = False, parse: Callable[[Any], Any] = _flag, *, hook: str | None = None) -> Any:
-    return field(default=default, metadata={"declaration": Declaration(parse, hook, is_inherited=True)})
+def _setting(
+    default: Any = False, parse: Callable[[Any], Any] = _flag, *, hook: str | None = None, shapes_profile: bool = False
+) -> Any:
+    declaration = Declaration(parse, hook, is_inherited=True, shapes_profile=shapes_profile)
+    return field(default=default, metadata={"declaration": declaration})
 
 
 def _promise(*, hook: str | None = None) -> Any:
@@ -99,11 +106,11 @@ class PluginRecord:
     required_node_labels: tuple[str, ...] = _setting((), _sequence)
     """Label keys that some node must have."""
 
-    job_stage: str = _setting("allocate", _stage, hook="plan_jobs")
+    job_stage: str = _setting("allocate", _stage, hook="plan_jobs", shapes_profile=True)
     """When it runs among the job policies."""
-    restricts_nodes: bool = _setting(hook="plan_jobs")
+    restricts_nodes: bool = _setting(hook="plan_jobs", shapes_profile=True)
     """It calls ``plan.require_labels``."""
-    has_quotas: bool = _setting(hook="plan_jobs")
+    has_quotas: bool = _setting(hook="plan_jobs", shapes_profile=True)
     """It admits jobs by quotas, which count only submitted pods."""
     reads_completed_jobs: bool = _setting(hook="plan_jobs")
     """It reads ``jobs.completed``, which is not kept otherwise."""
@@ -183,20 +190,31 @@ def read_plugin(plugin: Any) -> PluginRecord:
             continue
         if not declaration.is_inherited and attribute not in vars(cls):
             continue
-        value = getattr(plugin, attribute, None)
+        value = _declared_value(plugin, name, attribute)
         needs_instance = hasattr(type(value), "__get__") and not callable(value)  # a property or slot of a class
-        if value is None or needs_instance:
+        if value is None or (needs_instance and not declaration.shapes_profile):
             continue
         try:
             declared[attribute] = declaration.parse(value)
         except ValueError as expected:
-            shown = f"a {type(value).__name__}" if callable(value) else repr(value)
-            raise InputError(f"plugin {name}: {attribute} is {shown}", hint=f"set it to {expected}") from None
+            shown = f"a {type(value).__name__}" if callable(value) or needs_instance else repr(value)
+            hint = f"set it to {expected}, or rename it if it is not meant for ksched"
+            raise InputError(f"plugin {name}: {attribute} is {shown}", hint=hint) from None
     return PluginRecord(name, plugin, cls, own_hooks, is_shipped(cls), **declared)
 
 
+def _declared_value(plugin: Any, name: str, attribute: str) -> Any:
+    try:
+        return getattr(plugin, attribute, None)
+    except Exception as error:
+        hint = "it is read once, right after the constructor"
+        raise InputError(f"plugin {name}: {attribute} raised {error!r}", hint=hint) from error
+
+
 def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
-    names = {hook for hook in _HOOKS if has_method(plugin, hook)}
+    # A property such as `balance` only shares a hook's name, and reading it now could fail or cache a wrong value.
+    candidates = [hook for hook in _HOOKS if not isinstance(getattr(cls, hook, None), property | cached_property)]
+    names = {hook for hook in candidates if has_method(plugin, hook)}
     names -= _PROMISING_HOOKS.difference(vars(cls))
     # A subclass of a shipped job policy may reject pods, and then relies on the events that its base has retired.
     if not is_shipped(cls) and callable(getattr(plugin, "events_to_register", None)):

@@ -53,6 +53,7 @@ class FailureHandler:
         state = self._state
         pod = attempt.pod
         self.unreserve(attempt)
+        # With queueing hints, the freed node is no reason to retry this pod itself, so it is requeued first.
         if state.has_hints:
             self.rejected(attempt, status)
             self._retry_others(attempt, pod)

@@ -81,7 +81,7 @@ class SchedulingLoop:
         """Pop the next pod and schedule it after the decision latency."""
         now = self._kernel.now
         self._queue.flush(now)
-        self._state.retries.run()
+        self._state.retries.run()  # shortcut: fails at once the pods at the head that are known to fail
         queued = self._queue.pop()
         if queued is None:
             self.end_cycle()

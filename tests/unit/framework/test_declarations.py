@@ -12,6 +12,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
+from ksched.experiments.policy import SchedulerSource, keeping_gangs_whole
 from ksched.framework import Status, plugin_record
 from ksched.framework.configure import registry
 from ksched.framework.mistakes import hooks
@@ -77,6 +78,31 @@ def test_a_property_of_a_class_declares_nothing(descriptor):
     assert not read_plugin(declaring("node_local", descriptor(lambda self: True))).node_local
 
 
+def test_a_property_that_fails_is_named():
+    with pytest.raises(InputError, match="node_local raised ZeroDivisionError"):
+        read_plugin(declaring("node_local", property(lambda self: 1 / 0))())
+
+
+@pytest.mark.parametrize("descriptor", [property, cached_property])
+def test_a_property_with_the_name_of_a_hook_is_not_read(descriptor):
+    plugin = type("Mine", (NotBefore,), {"balance": descriptor(lambda self: 1 / 0)})()
+    assert read_plugin(plugin).hooks == {"permit"}
+
+
+def test_a_profile_is_prepared_for_a_flag_that_only_the_instance_knows():
+    assert read_plugin(declaring("restricts_nodes", property(lambda self: True))).restricts_nodes
+
+
+class OwnGangs(NotBefore):
+    keeps_gangs = property(lambda self: True)
+
+
+def test_an_instance_may_declare_that_it_keeps_gangs():
+    profile = {"plugins": {"multiPoint": {"enabled": [{"name": f"{__name__}:OwnGangs"}]}}}
+    source = SchedulerSource({"profiles": [profile]}, Path(), "policy", None)
+    assert keeping_gangs_whole(source).data == source.data
+
+
 def test_a_plugin_may_use_the_names_that_concern_other_hooks():
     record = read_plugin(type("Mine", (NotBefore,), {"normalizer": "l2", "job_stage": 3})())
     assert (record.normalizer, record.job_stage) == (None, "allocate")
@@ -90,7 +116,7 @@ def test_each_optional_field_is_a_documented_declaration():
 
 
 def test_each_declaration_is_used():
-    assert [name for name in DECLARATIONS if f".{name}" not in other_sources()] == []
+    assert [name for name in DECLARATIONS if not re.search(rf"\.{name}\b", other_sources())] == []
 
 
 def test_nothing_else_probes_a_plugin():
