@@ -12,6 +12,7 @@ from pathlib import Path
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
+from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT
 from ksched.framework import TieBreak
 from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import PrivateCopy
@@ -202,6 +203,10 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
             f"the plan keeps pods on their {PLATFORM_LABELS[label]}, but the scheduler would not; first give these a "
             f"nodeSelector for {label}: {named(sorted(workloads))}"
         )
+    lost = [reason.text for _, reason in cluster.replacements.reasons if reason.rule in (NO_REPLACEMENT, JOB_FAILURE)]
+    if survive and lost:
+        more = f" (and {len(lost) - 1} more)" if len(lost) > 1 else ""
+        yield f"at any size, some pods may not survive the loss of their node: {lost[0]}{more}"
     if survive == "zone" and (strict := list(_strictly_spread(cluster))):
         yield (
             "until the Nodes of a lost zone are deleted, a hard spread over zones keeps replicas pending, unless its "

@@ -99,3 +99,9 @@ def test_a_plan_is_not_offered_if_the_scheduler_would_not_bind_its_pods(tmp_path
     path = cluster("ReplicaSet").write(tmp_path)
     answer = ksched.capacity({"frozen": Frozen}, path, drain=True, progress=False).answers["frozen"]
     assert (answer.value, answer.drain_steps) == (3, {})
+
+
+def test_the_only_profile_takes_all_pods_whatever_its_name(tmp_path):
+    sized = SizedCluster(ksched.load_trace(cluster("ReplicaSet").write(tmp_path)), drain=True, max_pods=110)
+    configuration = ksched.load_configuration({"profiles": [{"schedulerName": "pack"}]})
+    assert Rehearsal(sized, configuration, [sized.present[NODES[0]]], 1, TieBreak.RANDOM).run() == []

@@ -98,6 +98,9 @@ def test_admission_completes_a_replacement(tmp_path):
     [
         ("LimitRange", {"limits": [{"type": "Container", "min": {"cpu": "3"}}]}, NODES),
         ("ResourceQuota", {"hard": {"requests.cpu": "4"}}, NODES[1:]),
+        ("LimitRange", {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}, NODES),
+        ("LimitRange", {"limits": [{"type": "Container", "default": {"cpu": "3"}}]}, []),
+        ("ResourceQuota", {"hard": {"limits.cpu": "99"}}, NODES),
         ("ResourceQuota", {"hard": {"pods": "2"}}, NODES),
         ("ResourceQuota", {"hard": {"pods": "3"}}, []),
     ],
@@ -106,6 +109,13 @@ def test_a_replacement_that_would_be_refused_keeps_its_node(tmp_path, kind, limi
     dump = cluster(template=spec(2000))
     dump.add(kind, "limit", "shop", spec=limit)
     assert rules(drained(dump, tmp_path)) == dict.fromkeys(kept, "no-replacement")
+
+
+def test_a_pod_that_would_be_refused_does_not_survive_a_loss(tmp_path):
+    dump = cluster()
+    dump.add("ResourceQuota", "limit", "shop", spec={"hard": {"limits.cpu": "99"}})
+    result = ksched.capacity(["default"], dump.write(tmp_path), survive="node", progress=False)
+    assert any("may not survive" in text and "must specify limits.cpu" in text for text in result.warnings)
 
 
 def test_a_quota_counts_in_a_process_that_has_started_no_api_server(tmp_path):

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
+from ksched.cluster.apiserver.admission.dry_run import dry_run, with_status
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext
 from ksched.cluster.apiserver.registry import Names, resource_name
 from ksched.cluster.clock import Clock
@@ -38,14 +39,12 @@ class RecordedAdmission:
         """List objects for a plugin."""
         return [obj for obj in self._objects[resource_name] if namespace in (None, obj.namespace)]
 
-    def admit(self, pod: Pod) -> Pod:
-        """Complete a new pod. Raise ApiError if it is refused."""
-        pod = default(pod)
-        for plugin in self._plugins:
-            pod = plugin.create(pod)
-        for plugin in self._plugins:
-            plugin.check(pod, None)
-        return pod
+    def admit(self, pod: Pod) -> tuple[Pod, str | None]:
+        """Return a new pod as admission completes it, and the reason why it is refused, if it is."""
+        # Quotas count as unused here. What is left of them depends on the other replacements: see over_quota.
+        quotas = self.every(ResourceQuota.PLURAL, pod.namespace)
+        unused = [with_status(quota.replaced(status=quota.status.replaced(used={})), ()) for quota in quotas]
+        return dry_run(default(pod), self._plugins, unused)
 
     def over_quota(self, namespace: str, pairs: Sequence[tuple[Pod, Pod]]) -> Iterator[tuple[Pod, ResourceQuota]]:
         """Yield the pods whose replacements exceed a quota, if all earlier ones of ``pairs`` are replaced too."""

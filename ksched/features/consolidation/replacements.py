@@ -7,7 +7,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.apps import stateful_pods
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
@@ -44,6 +43,10 @@ class _Admitted(NamedTuple):
     spec: PodSpec
     priority_class: str | None
     unknown: str | None
+
+
+class _Refused(Exception):
+    """Admission rejects a replacement. The message is its reason."""
 
 
 class _Unpredictable(Exception):
@@ -101,8 +104,7 @@ class Replacements:
         for member in members:
             try:
                 self._replace(controller, member)
-            except ApiError as error:
-                refusal = error.message.split(" is forbidden: ", 1)[-1]
+            except _Refused as refusal:
                 self._keep(member, NO_REPLACEMENT, f"whose replacement the api-server would refuse ({refusal})")
             except _Unpredictable as error:
                 self._keep(member, UNMODELLED, f"whose replacement may have {error}")
@@ -131,7 +133,9 @@ class Replacements:
         """Admit a replacement, once for equal ones, so that they share their spec."""
         key = id(controller), id(member.pod.spec), member.recorded.get(SCHEDULER), *created.metadata.labels.items()
         if key not in self._admitted:
-            pod = self._admission.admit(created)
+            pod, refusal = self._admission.admit(created)
+            if refusal is not None:
+                raise _Refused(refusal)
             is_current = _is_current(controller, member.pod)
             spec = _replacement_spec(member, pod, is_current=is_current)
             unknown = next(_unknown_needs(member, pod.spec, is_current=is_current), None)

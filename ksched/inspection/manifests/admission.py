@@ -6,29 +6,25 @@ claims, volumes and budgets. Exported objects (with a UID) keep their state.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from typing import Any
 
 from ksched.cluster.apiserver.admission.admission import PLUGINS
 from ksched.cluster.apiserver.admission.defaults import with_default_class
+from ksched.cluster.apiserver.admission.dry_run import dry_run, with_status
 from ksched.cluster.apiserver.admission.plugin import AdmissionContext, Plugin
 from ksched.cluster.apiserver.admission.pod_classes import Priority
 from ksched.cluster.apiserver.admission.refusals import NamespaceLifecycle
-from ksched.cluster.apiserver.admission.resource_quota import check_quotas
-from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.apiserver.registry import Names
 from ksched.cluster.clock import Clock
 from ksched.cluster.controllers.lifecycle.disruption import desired_healthy
 from ksched.cluster.controllers.storage.claims import ephemeral_claim
 from ksched.cluster.controllers.storage.persistentvolume import best_volume
-from ksched.cluster.quota import total_usage
 from ksched.common.times import EPOCH
 from ksched.errors import nearest
 from ksched.inspection.manifests.missing import find_namespace
 from ksched.inspection.manifests.objects import Manifests
 from ksched.objects import (
-    KubeObject,
     LabelSelectorMatcher,
     Namespace,
     ObjectMeta,
@@ -54,7 +50,6 @@ from ksched.objects.core.volume_claims import (
     bound_to,
     class_of,
 )
-from ksched.objects.kinds import violations
 from ksched.objects.validation.quantities import overcommit_allowed
 from ksched.objects.wellknown import FINISHED
 from ksched.sim.kernel import Kernel
@@ -81,20 +76,12 @@ class _ManifestLookup:
 def admit(given: Manifests, pod: Pod) -> tuple[Pod, str | None]:
     """Return the pod as admission mutates it, and the first reason to reject it, if any."""
     lookup = _ManifestLookup(given)
-    plugins = list(_plugins(lookup))
-    tolerated = {(error.path, error.body) for error in violations(pod).found}
-    reasons: list[str] = []
-    for plugin in plugins:
-        with _collect_rejection(reasons):
-            pod = plugin.create(pod)
-    reasons += [f"{e.path}: {e.body}" for e in violations(pod).found if (e.path, e.body) not in tolerated]
-    with _collect_rejection(reasons):
-        for plugin in plugins:
-            plugin.check(pod, None)
-        quotas = lookup.every("resourcequotas", pod.namespace)
-        others = [other for other in given.every(Pod) if other.key != pod.key]
-        check_quotas([with_status(quota, others) for quota in quotas], pod, None)
-    return pod, reasons[0] + _suggestion(given, pod, reasons[0]) if reasons else None
+    others = [other for other in given.every(Pod) if other.key != pod.key]
+    quotas = [with_status(quota, others) for quota in lookup.every(ResourceQuota.PLURAL, pod.namespace)]
+    pod, reason = dry_run(pod, list(_plugins(lookup)), quotas)
+    if reason is not None:
+        reason += _suggestion(given, pod, reason)
+    return pod, reason
 
 
 def _plugins(lookup: _ManifestLookup) -> Iterator[Plugin]:
@@ -106,21 +93,6 @@ def _plugins(lookup: _ManifestLookup) -> Iterator[Plugin]:
         if "pods" in plugin.resources and not plugin.only_strict and any(map(lookup.every, plugin.reads)):
             # Manifests, like traces, may give a priority without a class.
             yield plugin(AdmissionContext(lookup, clock, names, None, is_strict=plugin is not Priority))
-
-
-@contextmanager
-def _collect_rejection(reasons: list[str]) -> Iterator[None]:
-    try:
-        yield
-    except ApiError as error:
-        reasons.append(error.message.split(" is forbidden: ", 1)[-1])
-
-
-def with_status(quota: ResourceQuota, objects: Iterable[KubeObject]) -> ResourceQuota:
-    """Complete a quota's status from these objects, as the quota controller would."""
-    used = total_usage(quota, objects)
-    status = quota.status
-    return quota.replaced(status=status.replaced(hard=status.hard or quota.spec.hard, used={**used, **status.used}))
 
 
 def _suggestion(given: Manifests, pod: Pod, reason: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from ksched.cluster.apiserver.admission.dry_run import with_status
 from ksched.cluster.apiserver.pod_resources import Amounts
 from ksched.cluster.controllers.apps.daemonset import DaemonSetController
 from ksched.cluster.controllers.apps.deployment import DeploymentController
@@ -23,7 +24,6 @@ from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimContro
 from ksched.cluster.quota import total_usage
 from ksched.framework.configure.profile import SchedulerConfiguration
 from ksched.framework.gangs import tracked_gang
-from ksched.inspection.manifests.admission import with_status
 from ksched.inspection.manifests.dependents import with_dependents, with_uid
 from ksched.inspection.manifests.target import WORKLOADS
 from ksched.objects import KubeObject, ObjectMeta, Pod, PriorityClass, default

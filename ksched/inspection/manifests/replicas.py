@@ -149,6 +149,8 @@ def _describe(run: _Run, requested: int | None) -> Iterator[str]:
     text = f"{len(running)} of {count(wanted, 'new pod' if outdated else 'pod')} have a node; there is capacity for "
     if len(nodes) >= lacking:
         yield f"{text}the other {lacking}"
+        if outdated and not old:
+            yield "the rollout completes, with the capacity and quota that the old pods free"
     elif run.is_cut_short:
         yield f"{text}at least {len(nodes)} more (the count stopped early)"
     else:

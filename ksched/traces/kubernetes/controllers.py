@@ -71,6 +71,7 @@ def jobs_without_failure_policies(trace: Trace) -> list[str]:
     if table is None:
         return []
     jobs = (json.loads(row["manifest"]) for row in table.to_pylist() if row["kind"] == "Job")
-    # The api-server sets both fields, and those snapshots kept only the first.
-    reduced = (job for job in jobs if at(job, "spec.completionMode") and not at(job, "spec.podReplacementPolicy"))
+    # The api-server always sets completionMode and podReplacementPolicy, and those snapshots kept only the first.
+    removed = ("podReplacementPolicy", "podFailurePolicy", "backoffLimitPerIndex")
+    reduced = (job for job in jobs if at(job, "spec.completionMode") and job["spec"].keys().isdisjoint(removed))
     return [f"{namespace_of(job)}/{at(job, 'metadata.name')}" for job in reduced]
