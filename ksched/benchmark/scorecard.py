@@ -180,6 +180,8 @@ class Scorecard:
             ("Loses to a baseline", lost),
         ):
             yield f"{title}: {', '.join(frame['scenario'][rows].unique()) or 'nowhere'}"
+        if untested := frame["scenario"][(frame["replicates"] == 1) & ~won & ~lost].unique().tolist():
+            yield f"Not tested, with one replay each: {', '.join(untested)}"
         if broken := self._broken_rule():
             yield f"No score: {broken}."
             return

@@ -176,7 +176,7 @@ def compare(
     rival: Rivals = None,
     metric: Metrics = None,
 ) -> None:
-    """Run an experiment, print a comparison table and write a self-contained HTML report."""
+    """Compare policies in an experiment or on a trace, print a table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
     from ksched.evaluation.pilot import Pilot, has_periods
     from ksched.evaluation.run import checked_metrics, why_no_verdict

@@ -156,8 +156,8 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
         notes.append(
             f"Below each value: the typical change from {comparison.baseline} [95% CI over "
             f"{comparison.replicate_name}s that differ, unadjusted] or, without a CI, the change of the mean; pp: "
-            f"percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction), with "
-            "the numbers of better, tied and worse replicates."
+            f"percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction). Any "
+            "counts are of better, tied and worse replicates. The typical change can differ in sign from the mean's."
         )
     notes += _percentile_note(comparison, columns)
     for column in columns:
