@@ -82,7 +82,8 @@ class Cluster(AssembledCluster):
             scheduler.on_decision.append(self.decisions.append)
         self._warned: set[str] = set()
         self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
-        self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
+        records = [plugin.record for own in configuration.profiles for plugin in own.plugins()]
+        self._own_plugins = [plugin for plugin in records if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
         faults = self.feature(FaultsFeature)
