@@ -19,6 +19,9 @@ HASHES = {
     "0.6.0/imported/kubectl": "e9ba18d19ca7298d9808667635840cce4b3856cb3bb2e47879238c68b4480123",
     "0.6.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
     "0.6.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
+    "0.7.0/imported/kubectl": "49439798c4ff09dc7198e220062214c8bb18d80e2696b975d739e8643cb7da0b",
+    "0.7.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
+    "0.7.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
 }
 
 pytestmark = pytest.mark.parametrize("name", HASHES)
