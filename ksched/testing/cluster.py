@@ -82,8 +82,7 @@ class Cluster(AssembledCluster):
             scheduler.on_decision.append(self.decisions.append)
         self._warned: set[str] = set()
         self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
-        records = [plugin.record for own in configuration.profiles for plugin in own.plugins()]
-        self._own_plugins = [plugin for plugin in records if not plugin.is_shipped]
+        self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
         faults = self.feature(FaultsFeature)
@@ -197,7 +196,11 @@ def _configuration(
     first, *others = loaded.profiles
     for plugin in plugins:
         first = with_plugin(first, plugin)
-    return replace(loaded, profiles=(first, *others))
+    if first is loaded.profiles[0]:
+        return loaded
+    profiles = (first, *others)
+    declarations = tuple(record for own in profiles for record in own.read_declarations())
+    return replace(loaded, profiles=profiles, declarations=declarations)
 
 
 def _states(obj: Any) -> list[str]:

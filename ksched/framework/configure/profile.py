@@ -99,6 +99,11 @@ class Profile:
             records[name] = replace(records[name], node_local=False)
         return records
 
+    def read_declarations(self) -> list[PluginRecord]:
+        """Return the records of new instances, without the instances: each run has its own."""
+        records = self.read_plugins(self.instances()).values()
+        return [replace(record, instance=record.cls) for record in records]
+
     def effective(self, version: Version = DEFAULT) -> dict[str, Any]:
         """Return the profile as an entry of a KubeSchedulerConfiguration that kube-scheduler of ``version`` accepts.
 
@@ -236,8 +241,7 @@ def load_configuration(
     declarations: list[PluginRecord] = []
     for index, profile in enumerate(profiles):
         _check_args(profile, spec.profiles[index], document, index, base)
-        records = profile.read_plugins(profile.instances()).values()
-        declarations += [replace(record, instance=record.cls) for record in records]  # each run has its own instances
+        declarations += profile.read_declarations()
     policies = [{e.plugin.name: p.args.get(e.plugin.name) or {} for e in p.points["jobs"]} for p in profiles]
     if any(own and own != next(filter(None, policies)) for own in policies):
         hint = "give them the same job policies and arguments, or none"
