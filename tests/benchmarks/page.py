@@ -16,11 +16,16 @@ PAGE, PLOT = DOCS / "performance.md", DOCS / "images" / "decision-cost.svg"
 BACKLOG_PLOT = DOCS / "images" / "backlog-cost.svg"
 SIZES = ("500", "1000", "5000")
 
-CONTENDED_ROWS = {
+REAL_ROWS = {
     "philly-own": "Philly, 82,247 jobs on 46 nodes, under a job policy of three lines",
     "philly-shortest": "the same under `ShortestJobFirst`",
     "philly-preemptive": "under `ShortestRemainingTime`",
     "philly-contended": "under the default profile",
+    "kth-own": "KTH, 170 days on ten nodes with gangs, under the policy of three lines",
+    "kth-preemptive": "the same under `ShortestRemainingTime`",
+    "kth": "under the default profile",
+}
+CONTENDED_ROWS = {
     "busy": "jobs of 288 shapes on 40 full nodes, under the policy of three lines",
     "busy-more-jobs": "ten times the jobs",
     "busy-more-nodes": "ten times the nodes, and arrivals ten times as fast",
@@ -80,6 +85,7 @@ def tables(figures: dict[str, Any]) -> dict[str, str]:
     return {
         "machine": "{cpu}, one core; Python {python}, numpy {numpy}.\n".format(**figures["machine"]),
         "features": _features(read(FEATURES)),
+        "real": _replays(read(REPLAYS), REAL_ROWS),
         "replays": _replays(read(REPLAYS), CONTENDED_ROWS),
         "idle": _replays(read(REPLAYS), IDLE_ROWS),
         "scenarios": _table(

@@ -51,6 +51,9 @@ WORKLOADS = {
     "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
     "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
+    "kth-own": Workload("kth", policy=OWN_ORDER),
+    "kth-preemptive": Workload("kth", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
+    "kth": Workload("kth"),
     "philly-own": Workload("philly-contended", policy=OWN_ORDER),
     "philly-shortest": Workload("philly-contended", policy={"plugins": ["ShortestJobFirst"]}),
     "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
@@ -109,6 +112,8 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
         jobs.to_csv(folder / "jobs.csv", index=False)
         nodes.to_csv(folder / "nodes.csv", index=False)
         traces("import", "jobs.csv", "--nodes", "nodes.csv")
+    elif name == "kth":
+        traces("edit", "swf:KTH-SP2-1996-2.1-cln@10", "--to", "170d")
     elif name == "million":
         traces("convert", "alibaba-2018", output="hour")
         traces("edit", "hour", "--to", "20m")
