@@ -325,12 +325,13 @@ class SizedCluster:
         """List the nodes that the pools have at these sizes. New ones go to the zones that have the fewest."""
         for pool, size in zip(self.pools, sizes, strict=True):
             if size > len(pool.order):
-                self._extend(pool, size)
+                self.extend(pool, size)
         kept = {node.name: node for pool, size in zip(self.pools, sizes, strict=True) for node in pool.order[:size]}
         present = [kept[name] for name in self.zone_of if name in kept and name in self.present]
         return present + [kept[name] for name in sorted(kept.keys() - self.present.keys())]
 
-    def _extend(self, pool: Pool, size: int) -> None:
+    def extend(self, pool: Pool, size: int) -> None:
+        """Append new nodes to a pool's order until it has this size."""
         counts = Counter(self.zone_of[node.name] for node in pool.order)
         added = Counter(self.zone_of[node.name] for node in pool.order if node.name not in self.present)
         while size > len(pool.order):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from ksched.sizing.cluster import SizedCluster, in_turn
@@ -29,6 +29,24 @@ def balanced_over_zones(cluster: SizedCluster, family: Sequence[int], kept: set[
     sizes = range(count + 1, len(order) + 1)
     position = bisect_left(sizes, True, key=lambda size: fits(plan(size)))
     return plan(sizes[position]) if position < len(sizes) else kept
+
+
+def with_new_nodes_balanced(cluster: SizedCluster, family: Sequence[int], kept: set[str], fits: Fits) -> set[str]:
+    """Move new nodes to the zones in which these pools together have the fewest. The search counts each pool alone."""
+    pools = [cluster.pools[number] for number in family]
+    before = [node.name for pool in pools for node in pool.order if node.name in kept]
+    after = [name for name in before if name in cluster.present]
+    for pool in pools:
+        added = sum(node.name in kept and node.name not in cluster.present for node in pool.order)
+        cluster.extend(pool, len(pool.order) + added * len(pool.new_nodes))
+        candidates = [node.name for node in pool.order if node.name not in cluster.present]
+        after += in_turn(candidates, cluster.zone_of.__getitem__, after)[:added]
+
+    def zone_sizes(names: list[str]) -> list[int]:
+        return sorted(Counter(cluster.zone_of[name] for name in names).values(), reverse=True)
+
+    plan = kept.difference(before).union(after)
+    return plan if zone_sizes(after) < zone_sizes(before) and fits(plan) else kept
 
 
 def without_empty_nodes(cluster: SizedCluster, kept: set[str], placement: Mapping[str, str], fits: Fits) -> set[str]:

@@ -19,7 +19,7 @@ from ksched.objects.resources import CPU, MEMORY
 from ksched.sizing.cluster import Replica, SizedCluster, Sizes
 from ksched.sizing.limits import Bound, lower_bound, obstacle
 from ksched.sizing.packing import Packing, Pending
-from ksched.sizing.plan_checks import balanced_over_zones, without_empty_nodes
+from ksched.sizing.plan_checks import balanced_over_zones, with_new_nodes_balanced, without_empty_nodes
 
 Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
 """Places replicas on nodes, with a seed for ties."""
@@ -286,6 +286,7 @@ class PoolSearch:
         for family in (family for group in self._groups for family in cluster.families(group)):
             unbalanced = kept
             kept = balanced_over_zones(cluster, sorted(family, key=self._shrinks_first)[::-1], kept, self._fits)
+            kept = with_new_nodes_balanced(cluster, family, kept, self._fits)
             if kept != unbalanced:
                 balanced.update(family)
         while True:
