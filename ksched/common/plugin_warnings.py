@@ -8,10 +8,12 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 
 _PREFIX = "plugin "
 _printed: set[str] | None = None
 """None outside a command: a script or notebook is warned at every call."""
+_is_silenced: ContextVar[bool] = ContextVar("is_silenced", default=False)
 
 
 def about_plugin(name: str, text: str) -> str:
@@ -42,10 +44,20 @@ def mark_printed(warning: str) -> None:
         _printed.add(warning.casefold())
 
 
+@contextmanager
+def silenced() -> Iterator[None]:
+    """Keep :func:`print_new` quiet while a run is simulated again for its report, which has its warnings."""
+    token = _is_silenced.set(True)
+    try:
+        yield
+    finally:
+        _is_silenced.reset(token)
+
+
 def print_new(warnings: Iterable[str], printed: set[str]) -> None:
     """Print the warnings of a run that has no report, except those already ``printed``, and add them to these."""
     for text in warnings:
-        if text not in printed:
+        if text not in printed and not _is_silenced.get():
             printed.add(text)
             sys.stderr.write(f"warning: {text}\n")
 

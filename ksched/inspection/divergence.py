@@ -47,6 +47,7 @@ from typing import Any
 
 import pyarrow.compute as pc
 
+from ksched.common.plugin_warnings import silenced
 from ksched.common.pool import Pool
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
@@ -196,7 +197,7 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
             if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
                 departures.append((number, run, recalled, mine))
     # The baseline is simulated once, so divergences from it are visited in order of time.
-    with closing(RunExplainer(baseline_run, theirs)) as explainer:
+    with silenced(), closing(RunExplainer(baseline_run, theirs)) as explainer:
         for number, run, recalled, mine in sorted(departures, key=itemgetter(0)):
             found[run] = _divergence(recalled, explainer, (mine, theirs), number)
     return list(found.values())
@@ -271,7 +272,7 @@ def _divergence(
     if note:
         return Divergence(*choice, nodes=0, feasible=(0, 0), note=note, rows=())
     b, nodes_b = baseline.explain(number)
-    with closing(RunExplainer(run, choices[0])) as explainer:
+    with silenced(), closing(RunExplainer(run, choices[0])) as explainer:
         a, nodes_a = explainer.explain(number)
     rows: tuple[Row, ...] = ()
     if nodes_a is None or nodes_b is None:

@@ -293,6 +293,7 @@ def test_a_resource_no_node_has_is_warned_of_once_and_in_the_report(folder: Path
     (folder / "experiment.yaml").write_text(written)
     code, said = ksched("compare", "experiment.yaml", "-j", "1", "-o", "out", "--no-figures")
     assert code == 0
-    sentence = 'plugin MostMemory: no node has a resource "memroy"; did you mean "memory"? (MostMemory.score, typo.py:'
-    assert f"warning: {sentence}" not in said
-    assert said.count(f"! typo: {sentence}") == 1
+    sentence = 'no node has a resource "memroy"; did you mean "memory"? (MostMemory.score, typo.py:'
+    assert said.count(sentence) == 1
+    _, later = ksched("report", "out", "--no-figures")
+    assert later.count(f"! typo: plugin MostMemory: {sentence}") == 1
