@@ -136,7 +136,7 @@ def test_results_that_have_only_notes_show_them_whole(tmp_path):
 def test_the_screen_has_the_warnings_that_a_packing_depends_on(tmp_path):
     command = ["compare", incomplete().write(tmp_path), "--no-figures", "-j", "1", "-o", tmp_path / "out"]
     screen, whole = printed(*command), printed(*command, "--verbose")
-    for once in ("PersistentVolumes are missing", "such as gone", "gates are left out", "`ksched snapshot`"):
+    for once in ("PersistentVolumes are missing, so", "such as gone", "gates are left out", "`ksched snapshot`"):
         assert screen.count(once) == 1, once
     for omitted in ("kubectl get", "activeDeadlineSeconds", "NodePool", "survivors"):
         assert omitted in whole and omitted not in screen, omitted

@@ -71,7 +71,7 @@ def check(path: Path, run: Callable[[Case], str]) -> None:
 
 
 def parse(path: Path) -> list[Case]:
-    lines = path.read_text().splitlines()
+    lines = path.read_text(encoding="utf-8").splitlines()
     cases = []
     position = 0
     while position < len(lines):
