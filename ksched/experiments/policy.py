@@ -154,13 +154,13 @@ def keeping_gangs_whole(source: SchedulerSource, *, one_per_node: bool = False) 
     get it.
     """
     loaded = source.load()
-    gang_schedulers = {plugin.cls for plugin in loaded.declarations if plugin.keeps_gangs}
+    gang_schedulers = {plugin.name for plugin in loaded.declarations if plugin.keeps_gangs}
     profiles = []
     for profile, written in zip(loaded.profiles, source.data["profiles"], strict=True):
         plugins = written.get("plugins") or {}
         multi = plugins.get("multiPoint") or {}
         known = {one["name"] for one in multi.get("disabled") or ()} | {each.name for each in profile.plugins()}
-        keeps_gangs = any(entry.plugin.cls in gang_schedulers for entry in profile.points["permit"])
+        keeps_gangs = any(entry.plugin.name in gang_schedulers for entry in profile.points["permit"])
         needed = {GANG_PLUGIN: not keeps_gangs, ONE_PER_NODE_PLUGIN: one_per_node}
         if added := [name for name in needed if needed[name] and known.isdisjoint((name, name.rpartition(":")[2]))]:
             multi = {**multi, "enabled": [*(multi.get("enabled") or ()), *({"name": name} for name in added)]}
