@@ -95,7 +95,7 @@ def test_a_run_logs_the_same_events_in_every_process_and_several_runs_log_to_a_f
             capture_output=True,
         )
     assert first_difference(tmp_path / "a.log", tmp_path / "b.log") is None
-    assert "ksched.cluster.scheduler.scheduler.Scheduler._begin_cycle" in (tmp_path / "a.log").read_text()
+    assert "ksched.cluster.scheduler.loop.SchedulingLoop._begin_cycle" in (tmp_path / "a.log").read_text()
 
     def both(output: str, events: str) -> int:
         arguments = ["run", str(path), "-j", "1", "-o", str(tmp_path / output), "--events", str(tmp_path / events)]
