@@ -2,7 +2,7 @@
 
 One line an event: time in ns, priority, sequence number, and the function's name, which is the same in every process::
 
-    5000000000 50 1204 ksched.cluster.scheduler.scheduler.Scheduler._begin_cycle
+    5000000000 50 1204 ksched.cluster.scheduler.loop.SchedulingLoop._begin_cycle
 
 ``python -m ksched.sim.event_log A B`` names the first event that differs between two logs.
 """
