@@ -16,6 +16,7 @@ from tests.released.test_inspection import command
 FOLDER = Path(__file__).parent / "0.5.0" / "resampled"
 RESULTS = FOLDER / "results"
 BOOTSTRAPPED = Path(__file__).parent / "0.6.0" / "resampled"
+PERIODS = Path(__file__).parent / "0.7.0" / "periods"
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +26,7 @@ def run_of(folder, policy, draw):
 
 
 def assert_same_figures(folder, results):
-    keys = ["run_id", "metric", "part"]
+    keys = ["run_id", "seed", "metric", "part"]
     then = pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str"))
     now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
     both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
@@ -44,10 +45,11 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_pat
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-def test_the_report_of_a_block_bootstrap_has_the_figures_it_had(tmp_path):
-    results = shutil.copytree(BOOTSTRAPPED / "results", tmp_path / "results")
+@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS], ids=["block bootstrap", "periods"])
+def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
+    results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
-    assert_same_figures(BOOTSTRAPPED, results)
+    assert_same_figures(folder, results)
 
 
 def test_each_draw_keeps_its_workload():
