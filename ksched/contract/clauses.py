@@ -28,7 +28,7 @@ from ksched.framework.configure.registry import PluginClass
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_watch import ScoreRange, final_score_method, has_nan, nan_rank_warning, watching_plugins
 from ksched.framework.status import Status
-from ksched.tables import NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
+from ksched.tables import EndedPod, NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
 
 _NATIVE_PREFIXES = ("hugepages-", "attachable-volumes-")
@@ -367,7 +367,8 @@ def reserve_returns(subject: Subject) -> Iterator[str]:
                 expected = "None" if method == "unreserve" else "None or a Status"
                 hint = "None goes on; Status.unschedulable('why') refuses the pod"
                 yield _without_hint(wrong_answer(probe.record, method, got, expected, hint))
-        for method, arguments in (("pod_gone", (pod, NOW)), ("pod_ended", (pod, name, "Failed"))):
+        ended = EndedPod(pod.pod, ran_s=0.0)
+        for method, arguments in (("pod_gone", (pod, NOW)), ("pod_ended", (ended, name, "Failed"))):
             if not probe.has(method):
                 continue
             try:

@@ -39,7 +39,7 @@ from ksched.framework.eviction_order import EvictionOrder
 from ksched.framework.listers import Listers
 from ksched.framework.pod_groups import PlacementProgress, PodGroupAssignments, PodGroupInfo
 from ksched.framework.status import Code, Status
-from ksched.tables import ExpectedPod, NodeView, PlacedPod, PodView
+from ksched.tables import EndedPod, ExpectedPod, NodeView, PlacedPod, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
 if TYPE_CHECKING:
@@ -491,14 +491,14 @@ class PlacementScorePlugin(Protocol):
 
 @runtime_checkable
 class PodEndedPlugin(Protocol):
-    """Notified of the outcome of every pod that had a node and has ended.
+    """Notified of the outcome and the run time, ``pod.ran_s``, of every pod that had a node and has ended.
 
     ``phase`` is "Succeeded" or "Failed", and "Running" or "Pending" for a pod that was deleted before it ended. Pods
     on a node that died fail when they have been evicted, or when it is back. ``pod_gone`` comes earlier, but does not
     say how a pod ended.
     """
 
-    def pod_ended(self, pod: PodView, node_name: str, phase: str) -> None: ...
+    def pod_ended(self, pod: EndedPod, node_name: str, phase: str) -> None: ...
 
 
 @runtime_checkable
@@ -546,7 +546,7 @@ class AccountingPlugin(Protocol):
     """Notified immediately when a pod has finished or was deleted, whether it had a node or waited; ``now`` in ns.
 
     With Reserve and Unreserve it knows what is in use at any time, such as how much each user has. ``pod_ended``
-    reports the outcome.
+    reports the outcome and the run time.
     """
 
     def pod_gone(self, pod: PodView, now: int) -> None: ...

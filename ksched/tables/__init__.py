@@ -11,6 +11,7 @@ from ksched.tables.node_table import ALL_GROUPS, COUNTED, ELSEWHERE, GROUPS, IMA
 from ksched.tables.node_view import DeviceView, NodeView
 from ksched.tables.pod_counts import PodSelector, TermColumn, TermKind
 from ksched.tables.pod_view import (
+    EndedPod,
     ExpectedPod,
     HostPort,
     PodView,
@@ -37,6 +38,7 @@ __all__ = [
     "DeviceState",
     "DeviceView",
     "Domains",
+    "EndedPod",
     "ExpectedPod",
     "Fork",
     "HostPort",

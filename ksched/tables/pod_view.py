@@ -394,6 +394,20 @@ class PodView:
         return f"PodView({self.key})"
 
 
+class EndedPod(PodView):
+    """A pod as ``pod_ended`` sees it: a :class:`PodView` with its run time."""
+
+    __slots__ = ("ran_s",)
+
+    def __init__(self, pod: Pod, ran_s: float) -> None:
+        super().__init__(pod)
+        self.ran_s: float = ran_s
+        """Seconds from the kubelet's acceptance of the pod to its end, as in ``cycle.running.ran_s``; 0 without one.
+
+        Kubernetes rounds the start (status.startTime) down to a whole second. Earlier pods of its job do not count.
+        """
+
+
 _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
 _limits: IdentityCache[PodSpec, dict[str, int]] = IdentityCache(_SPEC_CACHE_SIZE)
 _assumed: IdentityCache[Pod, PodView] = IdentityCache()

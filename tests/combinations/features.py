@@ -873,6 +873,7 @@ class Witness:
             (pod.key, pod.uid, pod.labels, pod.annotations, meta.owner_references, meta.finalizers, meta.generation),
             (meta.creation_timestamp, meta.deletion_timestamp, pod.requests, pod.priority, pod.pod.spec.node_name),
             (status.phase, status.start_time, status.nominated_node_name, status.qos_class, pod.tolerations, more),
+            getattr(pod, "ran_s", None),
         )
         self.checksum = crc32(repr(seen).encode(), self.checksum)
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 from zlib import crc32
 
 from ksched.cluster.scheduler.job_events import JobEvents
-from ksched.cluster.scheduler.port import ClusterPort, Handlers, Subscription
+from ksched.cluster.scheduler.port import Handlers, Subscription
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Action, ClusterEvent
 from ksched.framework.events import (
@@ -23,13 +23,13 @@ from ksched.framework.events import (
     UNSCHEDULED_POD_DELETE,
 )
 from ksched.framework.gangs import tracked_gang
-from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
 from ksched.objects.wellknown import FINISHED, GANG
-from ksched.tables import PodView
+from ksched.tables import EndedPod, PodView
 from ksched.tables.affinity_terms import terms_of
+from ksched.units import SECOND
 
 
 def changed(old: Pod, new: Pod) -> bool:
@@ -358,17 +358,22 @@ class EventHandlers:
         return crc32(unit.encode()) % self._instances == self._instance
 
 
-def watch_ended_pods(cluster: ClusterPort, plugins: Iterable[PluginRecord]) -> None:
+def watch_ended_pods(state: SchedulerState) -> None:
     """Subscribe the plugins' ``pod_ended`` hooks, if there are any.
 
     The scheduler's own watch leaves out finished pods, as upstream's does, and so never learns how they ended.
     """
-    asking = [plugin for plugin in plugins if "pod_ended" in plugin.hooks]
+    asking = [plugin for plugin in state.plugins() if "pod_ended" in plugin.hooks]
 
     def notify(pod: Pod) -> None:
-        if pod.spec.node_name:
-            for plugin in asking:
-                plugin.call("pod_ended", PodView(pod), pod.spec.node_name, pod.status.phase)
+        if not pod.spec.node_name:
+            return
+        ran_ns = 0
+        if pod.status.start_time is not None:
+            ran_ns = max(state.kernel.now - state.other_pods.started(pod.status.start_time), 0)
+        ended = EndedPod(pod, ran_ns / SECOND)
+        for plugin in asking:
+            plugin.call("pod_ended", ended, pod.spec.node_name, pod.status.phase)
 
     def updated(old: Pod, new: Pod) -> None:
         if new.status.phase in FINISHED and old.status.phase not in FINISHED:
@@ -379,7 +384,7 @@ def watch_ended_pods(cluster: ClusterPort, plugins: Iterable[PluginRecord]) -> N
             notify(pod)
 
     if asking:
-        cluster.watch_all_pods(Handlers(on_update=updated, on_delete=deleted))
+        state.cluster.watch_all_pods(Handlers(on_update=updated, on_delete=deleted))
 
 
 def pod_handlers(events: EventHandlers, groups: PodGroups | None) -> Handlers:

@@ -121,7 +121,7 @@ class Scheduler:
         self.pods = self.state.pods = cluster.watch_pods(pod_handlers(events, self.objects.pod_groups))
         self.loop.pause_while_lost(self.nodes)
         self.loop.pause_while_lost(self.pods)
-        watch_ended_pods(cluster, self.state.plugins())
+        watch_ended_pods(self.state)
 
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
         """Report repeated failures to ``sink`` instead of ``on_decision``, where they can be made in bulk."""

@@ -151,8 +151,8 @@ class DirectCluster(AssembledCluster):
         return self._workloads
 
     def row_client(self, ledger: JobLedger, recorder: Recorder) -> Rows | None:
-        is_watched = self._pods.everything is not None or self.processes.work is not None
-        if self._nodes is None or self._admits or is_watched or not self._port.starts_at_binding:
+        has_run_time_model = self.processes.work is not None
+        if self._nodes is None or self._admits or has_run_time_model or not self._port.starts_at_binding:
             return None
         return Rows(self, self._pods, self._nodes, self._jobs, ledger, recorder)
 

@@ -74,6 +74,8 @@ class Rows(RowOwner):
         self._bypass = QueueBypass(cluster.kernel, cluster.scheduler, recorder, self)
         self.proceed: Callable[[], None] = self._bypass.proceed
         self._seed = cluster.seed
+        self._outcomes = store.everything
+        """The watch of the plugins that see how each pod ends. They see it before the next pod ends."""
         self._overhead = ledger.progress.start_overhead
         store.row_owner = ledger.counted_pods = self
 
@@ -190,8 +192,10 @@ class Rows(RowOwner):
                 timer.args[0].append(row)
             else:
                 submission = row.submission
+                run_ns = submission.arrival.run_ns[row.position]
                 # With saved work, equal run times no longer mean equal ends.
-                run_ns = None if submission.saved else submission.arrival.run_ns[row.position]
+                if submission.saved or self._outcomes is not None:
+                    run_ns = None
                 end = now + sum(self._work_of(row))
                 timer = self._kernel.call_at(end, self._exit, [row], priority=END)
             row.exit = timer
@@ -227,6 +231,8 @@ class Rows(RowOwner):
         submission.unfinished -= len(positions)
         if not submission.unfinished and (submission.job or submission.gang):
             self._release(submission)
+        if self._outcomes is not None:
+            self._outcomes.send_success(rows[0].pod)
         self._events.rows_gone(rows, succeeded=True)
 
     def _release(self, submission: Submission) -> None:
@@ -243,7 +249,7 @@ class Rows(RowOwner):
 
     def suspend(self, uids: Sequence[str], overhead: int) -> bool:
         rows = [row for uid in uids if (row := self._by_uid.get(uid)) is not None and row.exit is not None]
-        if len(rows) < len(uids) or self._events.reads_leaving_pods:
+        if len(rows) < len(uids) or self._events.reads_leaving_pods or self._outcomes is not None:
             return False
         submission = rows[0].submission
         gang, futile = submission.gang, self._ledger.futile_restarts

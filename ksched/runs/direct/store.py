@@ -123,6 +123,13 @@ class PodWatch:
             self._post(self._deliver)
         self._changes.append((pod, is_gone))
 
+    def send_success(self, running: Pod) -> None:
+        """Queue the end and the removal of a running pod, which the subscriber need not have received yet."""
+        finished = running.replaced(status=running.status.replaced(phase=SUCCEEDED))
+        self.send(running)
+        self.send(finished)
+        self.send(finished, True)
+
     def drop(self, pod: Pod) -> None:
         """Deliver the removal of a pod now."""
         if self.store.pop((pod.metadata.namespace or "", pod.name), None) is not None and self._on_delete is not None:
@@ -193,6 +200,8 @@ class PodStore:
         stored.name, stored.uid, stored.pod = pod.name, pod.metadata.uid or "", pod
         del self.rows[stored.name]
         self.by_name[stored.name], self.unfinished.store[DEFAULT_NAMESPACE, stored.name] = stored, pod
+        if self.everything is not None:
+            self.everything.store[DEFAULT_NAMESPACE, stored.name] = pod
         if stored.owner is not None:
             stored.owner.pods[stored] = None
 
@@ -276,9 +285,7 @@ class PodStore:
             del stored.owner.pods[stored]
             stored.owner.pod_succeeded(stored.uid)
         if self.everything is not None:
-            finished = pod.replaced(status=pod.status.replaced(phase=SUCCEEDED))
-            self.everything.send(finished)
-            self.everything.send(finished, True)
+            self.everything.send_success(pod)
         if self.on_success is not None and GANG in pod.metadata.annotations:
             self._kernel.post(self.on_success, pod)
         self.unfinished.drop(pod)
