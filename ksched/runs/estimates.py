@@ -64,8 +64,9 @@ class Estimates(Options):
 
 
 def default_estimates(trace: Trace) -> Estimates | None:
-    """Return the estimates of a timestamp replay that sets none: a named workload brings its own."""
-    return Estimates(source="requested") if is_named_workload(trace) else None
+    """Return the estimates of a timestamp replay that sets none: a named workload may bring its own."""
+    has_requests = valid(trace.workloads, "requested_runtime_us").any()
+    return Estimates(source="requested") if is_named_workload(trace) and has_requests else None
 
 
 def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int) -> Replay:

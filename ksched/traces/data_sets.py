@@ -21,6 +21,7 @@ SOURCES = {
     "google-2011": "https://github.com/google/cluster-data",
     "google-2019": "https://github.com/google/cluster-data",
     "helios": "https://github.com/S-Lab-System-Group/HeliosData",
+    "huawei-east-1": "https://github.com/ChanTinPing/SPANE (data), from huaweicloud/VM-placement-dataset",
     "muri": "https://github.com/Rivendile/Muri",
     "openb": "https://github.com/alibaba/clusterdata (cluster-trace-gpu-v2023)",
     "opendc": "https://github.com/atlarge-research/opendc",
@@ -68,6 +69,7 @@ _SIA = "siasosp23/artifacts/aaf7a0de7b6cb5eab06ea020467ede5d2fd18e70"
 _PHILLY_SCRIPTS = "Qinghao-Hu/Philly-Trace-Scripts/2d1478f0b4cd65eb2d80ca489ac2f284164b7441"
 _ALIBABA = "alibaba/clusterdata/7a6c496e4f4b6ce6150be8f881cb051bf2abff42"
 _BURST_BUFFER = "jankopanski/Burst-Buffer-Scheduling/55cbeede02a85086c93e00bcb9a110c27201b1bc"
+_SPANE = "ChanTinPing/SPANE/f1d7df9e9f717780513bded3fefd1c1d9484200c"
 
 _PHILLY_FILES = (
     PinnedFile(
@@ -137,6 +139,13 @@ _KTH_FILES = (
         "fba36494c4e4257f72182e8b629ebb0bcb054b3b82851ef957445bd627adcc87",
     ),
 )
+_HUAWEI_FILES = (
+    PinnedFile(
+        f"{_SPANE}/data/Huawei-East-1-lt.csv",
+        3_056_573,
+        "2094a0c8a793b45c0698451a91a28e6a608447e6aeb439064b645c580dda8cd3",
+    ),
+)
 
 DATA_SETS = {
     data_set.name: data_set
@@ -145,6 +154,7 @@ DATA_SETS = {
         DataSet("openb", "openb", "default", _OPENB_FILES),
         DataSet("kth", "swf", "KTH-SP2-1996-2.1-cln", _KTH_FILES),
         DataSet("alibaba-dlrm-2025", "alibaba-dlrm-2025", "instances", _DLRM_FILES),
+        DataSet("huawei-east-1", "huawei-east-1", "vms", _HUAWEI_FILES),
     )
 }
 

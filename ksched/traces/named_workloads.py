@@ -1,14 +1,18 @@
-"""Named workloads: busy periods of public traces, on so few nodes that jobs wait, with run time estimates.
+"""Named workloads: fixed periods of public traces, each of which answers one question.
 
-Periods and node counts follow from the load alone. The large workloads keep every job of their period, at an offered
+The ``huawei`` workloads have spare nodes, and ask how many a placement keeps in use. The others have so few nodes that
+jobs wait, and have run time estimates.
+
+Their periods and node counts follow from the load alone. The large ones keep every job of their period, at an offered
 load of about 0.7. The small ones, named ``*-busy``, leave out long jobs. Their period has the most work among those
 with at most 10,000 jobs, and their node count fits the largest job and gives the offered load nearest to 0.8.
+
 A released definition never changes, because stored results name it.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 import numpy as np
@@ -28,6 +32,15 @@ EDIT_NOTE = "the named workload "
 MAX_OVERESTIMATE = 3
 _SECOND_US = 1_000_000
 _EVERY_JOB = ""
+_ESTIMATES_TEXT = {
+    "synthetic": f"with synthetic estimates of 1 to {MAX_OVERESTIMATE} times the run time",
+    "recorded": "with the users' own run time estimates",
+    "none": "without run time estimates",
+}
+_SSD_MARKS_TEXT = (
+    "a fifth of the nodes have the label disk=ssd, a fifth of the jobs prefer them, "
+    "and three other nodes have a PreferNoSchedule taint"
+)
 
 
 @dataclass(frozen=True)
@@ -46,7 +59,9 @@ class NamedWorkload:
         node_count: How many of them there are.
         node_text: What each has, in words.
         resource: The column of the job filter by which work and load are measured.
-        has_estimates: Whether the source has its users' requested run times.
+        estimates: Whether the requested run times are made up, the users' own, or absent.
+        metric: The question that it answers.
+        has_ssd_marks: Whether it has invented labels, preferences and taints.
     """
 
     name: str
@@ -60,7 +75,9 @@ class NamedWorkload:
     node_count: int
     node_text: str
     resource: Literal["gpus", "cpu"]
-    has_estimates: bool = False
+    estimates: Literal["synthetic", "recorded", "none"] = "synthetic"
+    metric: str = "job_wait_mean"
+    has_ssd_marks: bool = False
 
     @property
     def data_set(self) -> DataSet:
@@ -72,19 +89,35 @@ class NamedWorkload:
     @property
     def description(self) -> str:
         """One line for lists of traces."""
-        return f"{self.days} busy days of {self.data_set.name} on {count(self.node_count, 'node')} of {self.node_text}"
+        days = "busy days" if self.metric == "job_wait_mean" else "days"
+        text = f"{self.days} {days} of {self.data_set.name} on {count(self.node_count, 'node')} of {self.node_text}"
+        return f"{text}, with invented SSD marks" if self.has_ssd_marks else text
 
     @property
     def edit_note(self) -> str:
         """The edit, as one sentence for reports."""
-        estimates = f"synthetic estimates of 1 to {MAX_OVERESTIMATE} times the run time"
-        if self.has_estimates:
-            estimates = "the users' own run time estimates"
-        return (
+        text = (
             f"{EDIT_NOTE}{self.name} is {self.days} days of {self.jobs_text}, from day {self.first_day}, "
-            f"on {count(self.node_count, 'node')} of {self.node_text}, with {estimates}"
+            f"on {count(self.node_count, 'node')} of {self.node_text}, {_ESTIMATES_TEXT[self.estimates]}"
         )
+        return f"{text}; its marks are invented: {_SSD_MARKS_TEXT}" if self.has_ssd_marks else text
 
+
+_HUAWEI = NamedWorkload(
+    name="huawei",
+    source="huawei-east-1:vms",
+    where=_EVERY_JOB,
+    jobs_text="Huawei-East-1's virtual machines that were deleted within its month",
+    first_day=0,
+    days=16,
+    job_count=65_134,
+    node_kind="cpu == 80",
+    node_count=70,
+    node_text="80 cores and 180 GiB",
+    resource="cpu",
+    estimates="none",
+    metric="nodes_in_use_mean",
+)
 
 NAMED_WORKLOADS = {
     workload.name: workload
@@ -115,7 +148,7 @@ NAMED_WORKLOADS = {
             node_count=1,
             node_text="100 processors",
             resource="cpu",
-            has_estimates=True,
+            estimates="recorded",
         ),
         NamedWorkload(
             name="philly-busy",
@@ -142,7 +175,7 @@ NAMED_WORKLOADS = {
             node_count=10,
             node_text="10 processors",
             resource="cpu",
-            has_estimates=True,
+            estimates="recorded",
         ),
         NamedWorkload(
             name="openb-busy",
@@ -157,6 +190,8 @@ NAMED_WORKLOADS = {
             node_text="2 GPUs",
             resource="gpus",
         ),
+        _HUAWEI,
+        replace(_HUAWEI, name="huawei-ssd", has_ssd_marks=True),
     )
 }
 
@@ -166,12 +201,24 @@ def is_named_workload(trace: Trace) -> bool:
     return trace.manifest.importer == __name__
 
 
+def named_workload_of(trace: Trace) -> NamedWorkload | None:
+    """Return the named workload that a trace is, or is a copy, edit or draw of; None for any other trace."""
+    if not is_named_workload(trace):
+        return None
+    # A copy may have another name, but it keeps the notes.
+    for note in trace.manifest.notes:
+        if note.startswith(EDIT_NOTE):
+            return NAMED_WORKLOADS.get(note.removeprefix(EDIT_NOTE).split()[0])
+    return None
+
+
 def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
     """Cut a named workload out of its public trace. Raise InputError if that lacks its jobs or nodes."""
     # The edits load traces by name, so they import this module.
     from ksched.traces.edit import TraceEdits, edit_trace
     from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind, resized
     from ksched.traces.edit.tables import keep_nodes
+    from ksched.traces.ssd_marks import with_ssd_marks
 
     begin_s = workload.first_day * DAY_S
     end_s = begin_s + workload.days * DAY_S
@@ -193,8 +240,10 @@ def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
     tables["workloads"] = _emptied(tables["workloads"], "t_end")
     # Philly has no CPU requests. They are 0 by definition here, so that runs do not warn of them.
     tables["pods"] = with_column(tables["pods"], "cpu_milli", column(tables["pods"], "cpu_milli"))
-    if not workload.has_estimates:
+    if workload.estimates == "synthetic":
         tables["workloads"] = _with_estimates(tables)
+    if workload.has_ssd_marks:
+        tables = with_ssd_marks(tables)
     return Trace.from_tables(_manifest(workload, period.manifest, tables), tables, workload.name)
 
 
@@ -218,8 +267,10 @@ def _with_estimates(tables: dict[str, pa.Table]) -> pa.Table:
 
 def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Table]) -> Manifest:
     edits = [*period.edits, f"nodes {workload.node_count}: of those with {workload.node_kind}"]
-    if not workload.has_estimates:
+    if workload.estimates == "synthetic":
         edits.append(f"requested run times: uniform between 1 and {MAX_OVERESTIMATE} times the run time")
+    if workload.has_ssd_marks:
+        edits.append(f"invented marks: {_SSD_MARKS_TEXT}")
     notes = [workload.edit_note]
     job_count = tables["workloads"].num_rows
     if job_count != workload.job_count:

@@ -23,6 +23,8 @@ from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid
 
 DEFAULT_MAX_PODS = 110
+VM_SLOTS = 10_000
+"""The pod slots of a host of virtual machines, which only its resources limit."""
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 CORDON_TAINT = "node.kubernetes.io/unschedulable"
 EVICTION_US = 300 * 1_000_000

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 
-from ksched.traces.jobs.placement import required_affinity
+from ksched.traces.jobs.placement import parse_placement, required_affinity, with_preferences
 
 from .observer import HOOKS, plugin_source
 from .scenario import QUEUES, SPARE_CPU, Job, Node, Scenario, base_scenario, merged
@@ -171,6 +171,15 @@ def node_selectors(s, rng):
     for job in rng.sample(s.jobs, 4):
         job.placement |= rng.choice([{"nodeSelector": {"disk": "ssd"}}, {"affinity": affinity}])
         job.forbidden_nodes = ("n2",)
+
+
+@feature(0.2)
+def node_preferences(s, rng):
+    for node in s.nodes:
+        node.labels["tier"] = rng.choice(["fast", "medium", "slow"])
+    for job in rng.sample(s.jobs, 4):
+        preferences = parse_placement("prefers", rng.choice(["tier=fast", "tier=fast:80;tier!=slow:20"]))
+        job.placement["affinity"] = with_preferences(job.placement.get("affinity", {}), preferences, {"tier"})
 
 
 @feature(0.2)

@@ -51,7 +51,8 @@ class TraceEdits(Options):
     ``join``: traces whose jobs are added. ``begin``, ``to``: a time window, shifted to 0, including jobs running at its
     start. ``where``: a job filter. ``sample``: the share of jobs to keep, drawn by ``seed``. ``load``: the arrival rate
     multiplier. ``nodes``: a node count or node list. ``mark_nodes``: labels and taints. ``node_counts``: the count of
-    single kinds. ``mark_jobs``: labels, selectors and tolerations. ``draw``: a workload resampled from the result.
+    single kinds. ``mark_jobs``: labels, selectors, preferences and tolerations. ``draw``: a workload resampled from the
+    result.
     """
 
     model_config = ConfigDict(populate_by_name=True)

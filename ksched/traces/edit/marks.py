@@ -1,4 +1,4 @@
-"""Give a share of a trace's nodes labels or taints, and a share of its jobs labels, selectors or tolerations."""
+"""Give a share of a trace's nodes labels or taints, and a share of its jobs labels or placement rules."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ksched.traces.edit.scaling import free_name
 from ksched.traces.edit.tables import Change, Tables
 from ksched.traces.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
-from ksched.traces.trace import Array, column, with_column, workload_rows
+from ksched.traces.trace import Array, column, valid, with_column, workload_rows
 
 _OPERATORS = {
     "In": ConstraintOp.IN,
@@ -61,10 +61,13 @@ class NodeMark(_Mark):
 
 
 class JobMark(_Mark):
-    """Labels, a node selector and tolerations for the pods of some jobs, in addition to their own."""
+    """Labels, a node selector, preferences and tolerations for the pods of some jobs, in addition to their own."""
 
     where: str | None = Field(None, description="the jobs to choose from, as a job filter; default: all")
     node_selector: str | None = Field(None, description="node labels to require: `disk=ssd,zone in (a,b),!spot`")
+    prefers: str | None = Field(
+        None, description="node labels to prefer: `disk=ssd`, or terms with weights: `disk=ssd:80;zone in (a,b):20`"
+    )
     tolerations: str | None = Field(None, description="taints to tolerate: `team=a:NoSchedule,spot`")
 
 
@@ -117,7 +120,7 @@ def marked_jobs(tables: Tables, mark: JobMark, seed: list[int]) -> Change:
             texts[row] = json.dumps(meta | {POD_LABELS: meta.get(POD_LABELS, {}) | labels})
         result["workloads"] = with_column(workloads, "source_meta", texts)
     if requirements := mark.parsed("node_selector"):
-        known = {key for pairs in tables["nodes"]["labels"].to_pylist() for key, _ in pairs or ()}
+        known = _label_keys(tables)
         added = [
             {"key": resolve_label(key, known), "op": _OPERATORS[op].value, "values": list(values), "hard": True}
             for key, op, values in requirements
@@ -130,7 +133,33 @@ def marked_jobs(tables: Tables, mark: JobMark, seed: list[int]) -> Change:
             return [{"spec": json.dumps(spec | {"tolerations": [*spec.get("tolerations", ()), *tolerations]})}]
 
         result |= _extended(result, TEMPLATES, of_pods, tolerating)
+    if mark.prefers:
+        result = preferring(result, of_pods, mark.prefers)
     return Change(result, f"{chosen.sum():,} of {len(chosen):,} jobs")
+
+
+def preferring(tables: Tables, chosen: Array, prefers: str) -> Tables:
+    """Add a preferred node affinity, written as in a job table, to the pods of a mask."""
+    from ksched.traces.jobs.placement import parse_placement, with_preferences  # it imports pandas
+
+    preferences = parse_placement("prefers", prefers)
+    known = _label_keys(tables)
+
+    def extended_template(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        spec = json.loads(rows[0]["spec"]) if rows else {}
+        spec["affinity"] = with_preferences(spec.get("affinity") or {}, preferences, known)
+        return [{"spec": json.dumps(spec)}]
+
+    result = tables | _extended(tables, TEMPLATES, chosen, extended_template)
+    # A pod's own affinity replaces that of its template.
+    affinities = tables["pods"]["affinity"].to_pylist()
+    for row in np.flatnonzero(chosen & valid(tables["pods"], "affinity")).tolist():
+        affinities[row] = json.dumps(with_preferences(json.loads(affinities[row] or "{}"), preferences, known))
+    return result | {"pods": with_column(result["pods"], "affinity", affinities)}
+
+
+def _label_keys(tables: Tables) -> set[str]:
+    return {key for pairs in tables["nodes"]["labels"].to_pylist() for key, _ in pairs or ()}
 
 
 def _extended(

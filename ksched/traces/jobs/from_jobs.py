@@ -19,6 +19,7 @@ from ksched.traces.jobs.cells import Clock, resource_columns
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
+from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.slurm import SACCT_FIELDS, SACCT_HINT, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.table_files import Table, rows_of
@@ -100,6 +101,8 @@ def from_jobs(
         table.select("job", "task_id")
         table.select("app", "app", "name")
     taken = assign(table.rows, JOB_COLUMNS, table.columns, table.units)
+    if "prefers" in taken and "prefers" not in table.columns and not has_preferences(table.rows, taken["prefers"]):
+        del taken["prefers"]
     totals = {totals} if isinstance(totals, str) else set(totals)
     tasks = group_tasks(table, taken, _ignored(table, taken), totals) if infer and not table.consumed else Tasks()
     rows = table.rows

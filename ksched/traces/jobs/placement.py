@@ -1,11 +1,11 @@
-"""Labels, taints, node selectors and tolerations in kubectl's syntax, and names that Kubernetes accepts."""
+"""Labels, taints, selectors, preferences and tolerations in kubectl's syntax, and names that Kubernetes accepts."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -14,20 +14,31 @@ import pyarrow.compute as pc
 from ksched.errors import InputError
 from ksched.objects.core.tolerations import TAINT_EFFECTS, parse_taint, parse_toleration
 from ksched.objects.node_labels import PARTITION_LABEL, resolve_label
-from ksched.objects.selector_syntax import parse_selector
+from ksched.objects.selector_syntax import Requirement, parse_selector
 from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.usual_columns import Taken
 from ksched.traces.nodes import partition_label, valid_label
-from ksched.traces.rows import Array, Rows
-from ksched.traces.schema import TEMPLATES
+from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.schema import TEMPLATES, WARNING
 
 _EXAMPLES = {
     "labels": "disk=ssd,team=a",
     "taints": "team=a:NoSchedule,spot:NoExecute",
     "tolerations": "team=a:NoSchedule,spot",
     "node_selector": "disk=ssd,zone in (a,b),!spot",
+    "prefers": "disk=ssd:80;zone in (a,b):20",
 }
+_TEMPLATE_COLUMNS = ("node_selector", "tolerations", "prefers")
+_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_MAX_WEIGHT = 100
+
+
+class Preference(NamedTuple):
+    """A term of a preferred node affinity. A node earns the weight if it meets all the requirements."""
+
+    weight: int
+    requirements: list[Requirement]
 
 
 def valid_node_name(text: str) -> str:
@@ -69,16 +80,31 @@ def renamed(rows: Rows, column: str, convert: Callable[[str], str]) -> pa.Array:
 
 
 def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
-    """Parse one of the four columns; return its distinct values, the last being None, and each row's position."""
+    """Parse such a column; return its distinct values, the last being None, and each row's position."""
     name = taken.meaning.name
     hint = f"write for example '{_EXAMPLES[name]}', or ignore the column: --column {taken.option}="
-    text = pc.replace_substring(rows.text(taken.column), "|", ",")
+    text = rows.text(taken.column)
+    if name != "prefers":  # where a bar separates terms
+        text = pc.replace_substring(text, "|", ",")
     values, codes = rows.parse(taken.column, _PARSERS[name], text=text, hint=hint)
     return [*values, None], codes
 
 
+def has_preferences(rows: Rows, taken: Taken) -> bool:
+    """Tell preferences from other content under the same header. Warn of a column that has both."""
+    if not matches(rows.text(taken.column), r"=|in\s*\(|^\s*!\w").any():
+        return False
+    try:
+        parsed(rows, taken)
+    except InputError as error:
+        example = _EXAMPLES["prefers"]
+        rows.note(taken.column, f"{WARNING}ignored; {error.where}: {error.message}; write for example '{example}'")
+        return False
+    return True
+
+
 def parse_placement(name: str, text: str) -> list[Any]:
-    """Parse ``labels``, ``taints``, ``tolerations`` or a ``node_selector``; raise InputError if the text is invalid."""
+    """Parse a text like a cell of the column ``name``; raise InputError if it is invalid."""
     try:
         return list(_PARSERS[name](text))
     except ValueError as error:
@@ -92,19 +118,20 @@ def pod_templates(
 
     ``common`` are fields of every pod's spec.
     """
-    if not common and taken.keys().isdisjoint(("node_selector", "tolerations")):
+    if not common and taken.keys().isdisjoint(_TEMPLATE_COLUMNS):
         return None
     absent: tuple[list[Any], Array] = ([None], np.zeros(len(rows), dtype=np.int64))
-    (selectors, selector), (tolerations, toleration) = (
-        parsed(rows, taken[name]) if name in taken else absent for name in ("node_selector", "tolerations")
-    )
-    _, first, code = np.unique(selector * len(tolerations) + toleration, return_index=True, return_inverse=True)
+    columns = [parsed(rows, taken[name]) if name in taken else absent for name in _TEMPLATE_COLUMNS]
+    combination = np.ravel_multi_index([codes for _, codes in columns], [len(values) for values, _ in columns])
+    _, first, code = np.unique(combination, return_index=True, return_inverse=True)
     known, specs = label_keys(nodes), []
     for row in first:
-        spec = {"tolerations": tolerations[toleration[row]]} if tolerations[toleration[row]] else {}
-        if requirements := selectors[selector[row]]:
-            terms = [{"key": resolve_label(k, known), "operator": op, "values": v} for k, op, v in requirements]
-            spec["affinity"] = required_affinity({"matchExpressions": terms})
+        requirements, tolerations, preferences = (values[codes[row]] for values, codes in columns)
+        spec = {"tolerations": tolerations} if tolerations else {}
+        if requirements:
+            spec["affinity"] = required_affinity(_selector_term(requirements, known))
+        if preferences:
+            spec["affinity"] = with_preferences(spec.get("affinity", {}), preferences, known)
         specs.append(json.dumps({**spec, **common}, sort_keys=True))
     used = np.array([spec != "{}" for spec in specs])
     return table_of(TEMPLATES, {"spec_ref": range(len(specs)), "spec": specs}), masked(code, used[code])
@@ -113,6 +140,23 @@ def pod_templates(
 def required_affinity(term: Mapping[str, Any]) -> dict[str, Any]:
     """Build an affinity that requires one node selector term."""
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+
+def with_preferences(affinity: Mapping[str, Any], preferences: Iterable[Preference], known: set[str]) -> dict[str, Any]:
+    """Add preferred terms to an affinity. ``known`` are the keys of the nodes' labels."""
+    of_nodes = affinity.get("nodeAffinity") or {}
+    terms = list(of_nodes.get(_PREFERRED) or ())
+    for weight, requirements in preferences:
+        terms.append({"weight": weight, "preference": _selector_term(requirements, known)})
+    return {**affinity, "nodeAffinity": {**of_nodes, _PREFERRED: terms}}
+
+
+def _selector_term(requirements: Iterable[Requirement], known: set[str]) -> dict[str, Any]:
+    expressions = [
+        {"key": resolve_label(key, known), "operator": operator, "values": values}
+        for key, operator, values in requirements
+    ]
+    return {"matchExpressions": expressions}
 
 
 def _items(cell: str) -> list[str]:
@@ -158,9 +202,26 @@ def _tolerations(cell: str) -> list[dict[str, str]]:
     return found
 
 
+def _preferences(cell: str) -> list[Preference]:
+    """Parse selectors with optional weights. ``;`` or ``|`` ends a term, and so does a comma after a weight."""
+    cell = re.sub(r"\([^()]*\)", lambda values: re.sub(r"[;|]", ",", values[0]), cell)
+    cell = re.sub(r"(:\s*\d+\s*),", r"\1;", cell)
+    preferences = []
+    for term in filter(str.strip, re.split(r"[;|]", cell)):
+        selector, colon, written = term.partition(":")
+        weight = written.strip() if colon else "1"
+        if not weight.isdecimal() or not 1 <= int(weight) <= _MAX_WEIGHT:
+            raise ValueError(f"has the weight {weight!r}: use a whole number from 1 to {_MAX_WEIGHT}")
+        if not selector.strip():
+            raise ValueError("has a weight without a selector")
+        preferences.append(Preference(int(weight), parse_selector(selector)))
+    return preferences
+
+
 _PARSERS: dict[str, Callable[[str], Any]] = {
     "labels": _labels,
     "taints": _taints,
     "tolerations": _tolerations,
     "node_selector": lambda cell: parse_selector(cell.replace(";", ",")),
+    "prefers": _preferences,
 }

@@ -135,6 +135,8 @@ JOB_COLUMNS = (
     _meaning("attempt", "number", "attempt number of the same pod; the lowest is the first", "retry try"),
     _meaning("labels", "text", "labels of the job's pods: `team=a,tier=batch`", "pod_labels"),
     _meaning("node_selector", "text", "node labels needed: `disk=ssd,zone in (a,b),!spot`", "node_selectors selector"),
+    _meaning("prefers", "text", "node labels preferred: `disk=ssd`, or terms with weights from 1 to 100: "
+             "`disk=ssd:80;zone in (a,b):20`"),
     _meaning("tolerations", "text", "tolerated taints: `team=a:NoSchedule,spot`, or `*` for all", "toleration"),
 )  # fmt: skip
 

@@ -18,7 +18,7 @@ from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.jobs import job_table
 from ksched.traces.formats import found_files
-from ksched.traces.named_workloads import DAY_S, NAMED_WORKLOADS
+from ksched.traces.named_workloads import DAY_S, NAMED_WORKLOADS, named_workload_of
 from ksched.traces.trace import column
 from tests.unit.traces.mirror import PHILLY_JOBS, PHILLY_MACHINES, pin_invented_philly, serving
 
@@ -28,6 +28,8 @@ HASHES = {
     "philly-busy": "bb5abf1c5b76098ecc438b4c437184e744d53d17731f65be2b9ba0762dcc15f6",
     "kth-busy": "89620852af7f1421c4e9fb583d4995d5fa5706aef208ee9ece5b3afaa1237d13",
     "openb-busy": "cdb5aa28d7b004ca107dab6be8699b1ed6e3cd08d31944e50c89c2c9f3f9108a",
+    "huawei": "e5f85d323cd16b5bf57bc520e78fbb594ee92154bd685f5b6b56780400782ad8",
+    "huawei-ssd": "f7a76f2c16193342661d3a5160011e574476b22cee86c1073a17cee4fe59f5f6",
 }
 PHILLY = NAMED_WORKLOADS["philly-busy"]
 
@@ -96,6 +98,53 @@ def test_runs_get_the_estimates_and_reports_state_the_edit(mirror, tmp_path):
         assert "named workload philly-busy is 14 days of" in " ".join(text.split())
 
 
+@pytest.fixture
+def invented_vms(tmp_path):
+    """A folder with 50 machines in the first 16 days, the first without a lifetime, and one later."""
+    rows = [f"{number},4,16,{number * 600}.0,{number * 10}.0" for number in range(50)]
+    text = "\n".join(["vmid,cpu,mem,at,lt", *rows, f"50,1,1,{16 * DAY_S}.0,5.0"])
+    (tmp_path / "Huawei-East-1-lt.csv").write_text(text)
+    return tmp_path
+
+
+def test_huawei_has_the_first_16_days_and_no_estimates(invented_vms):
+    trace = ksched.load_trace("huawei", data=invented_vms)
+    assert job_table(trace.tables())["run"].tolist() == [1, *range(10, 500, 10)]
+    assert set(column(trace.pods, "memory_b")) == {16 << 30}
+    sizes = [(node["cpu_milli"], node["memory_b"], node["count"]) for node in trace.nodes.to_pylist()]
+    assert sizes == [(80_000, 180 << 30, 1)] * 70
+    assert default_estimates(trace) is None
+
+
+def test_a_faulty_machine_is_named_by_its_line(invented_vms):
+    (invented_vms / "Huawei-East-1-lt.csv").write_text("vmid,cpu,mem,at,lt\n0,1,1,0,5\n1,1,1,0,-5\n")
+    with pytest.raises(InputError, match=r"lt\.csv:3"):
+        ksched.load_trace("huawei-east-1", data=invented_vms)
+
+
+def test_the_ssd_marks_are_spread_and_said_to_be_invented(invented_vms):
+    trace = ksched.load_trace("huawei-ssd", data=invented_vms)
+    nodes = sorted(trace.nodes.to_pylist(), key=lambda node: node["name"])
+    with_ssd = [position for position, node in enumerate(nodes) if node["labels"] == [("disk", "ssd")]]
+    tainted = [position for position, node in enumerate(nodes) if node["taints"]]
+    assert [position // 5 for position in with_ssd] == list(range(14))
+    assert len(tainted) == 3
+    assert set(tainted) <= set(range(17)) - set(with_ssd)
+    assert trace.pods["spec_ref"].null_count == 40
+    assert "its marks are invented" in trace.notes[0]
+
+
+@pytest.mark.slow
+def test_copies_edits_and_draws_know_their_workload(invented_vms):
+    for name in ("huawei", "huawei-ssd"):
+        trace = edit_trace(ksched.load_trace(name, data=invented_vms), TraceEdits(nodes="50%", load=2, draw=1))
+        trace.manifest = trace.manifest.model_copy(update={"name": "other"})
+        ksched.traces.write_trace(trace, invented_vms / name)
+        assert named_workload_of(ksched.load_trace(invented_vms / name)) is NAMED_WORKLOADS[name]
+        assert NAMED_WORKLOADS[name].metric == "nodes_in_use_mean"
+    assert named_workload_of(ksched.load_trace("huawei-east-1", data=invented_vms)) is None
+
+
 def test_files_without_the_period_are_refused(tmp_path):
     (tmp_path / "philly_jobs_pollux.csv").write_bytes(b"\n".join(PHILLY_JOBS.splitlines()[:3]) + b"\n")
     (tmp_path / "cluster_machine_list").write_bytes(PHILLY_MACHINES)
@@ -114,7 +163,7 @@ def test_downloaded_and_local_files_give_the_released_workload(name, monkeypatch
     assert server.requests == list(files)
     assert local.content_hash == downloaded.content_hash == HASHES[name]
     assert local.notes == (NAMED_WORKLOADS[name].edit_note,)
-    assert local.workloads["requested_runtime_us"].null_count == 0
+    assert local.workloads["requested_runtime_us"].null_count == (65_134 if name.startswith("huawei") else 0)
     assert [finding for finding in check(local, schedulable) if finding.severity == "error"] == []
 
 
@@ -140,3 +189,19 @@ def test_the_period_and_the_nodes_follow_from_the_load(name, load):
     counts = [count for count in range(1, 100) if count * node_size >= largest_job]
     assert min(counts, key=lambda count: abs(busy_nodes / count - 0.8)) == workload.node_count
     assert round(busy_nodes / workload.node_count, 2) == load
+
+
+@pytest.mark.data
+@pytest.mark.slow
+@pytest.mark.release(sampled_by="test_huawei_has_the_first_16_days_and_no_estimates")
+def test_first_fit_keeps_34_of_huaweis_nodes_in_use():
+    published_files(NAMED_WORKLOADS["huawei"])
+    pods = ksched.evaluate(["FirstFit"], "huawei", jobs=1, progress=False).table("pods")
+    last_arrival = pods.t_create_us.max()
+    in_use_us = 0
+    for _, of_node in pods.groupby("node"):
+        ends = of_node.t_finished_us.clip(upper=last_arrival).cummax()
+        begins = np.maximum(of_node.t_scheduled_us, ends.shift(fill_value=0))
+        in_use_us += (ends - begins).sum()
+    assert (pods.t_scheduled_us == pods.t_create_us).all()
+    assert round(in_use_us / last_arrival, 2) == 34.27
