@@ -157,6 +157,7 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),
         **({"keeps_starts": True} if output.keeps_starts else {}),
         **({"attempts": output.attempts} if spec.config.get("replay", {}).get("decisions") == "none" else {}),
+        **output.disclosures,
         "notes": list(output.notes),
         **({"warnings": list(output.warnings)} if output.warnings else {}),
         "counts": {name: table.num_rows for name, table in sorted(output.tables.items())},

@@ -119,6 +119,8 @@ class RunOutput:
     """The number of scheduling attempts, with or without a row in ``decisions``."""
     keeps_starts: bool = False
     """Whether the run was repeated with :attr:`RunSpec.keeps_starts`."""
+    disclosures: Mapping[str, Any] = field(default_factory=dict)
+    """The keys of run.json that tell of the policy's advantages (:mod:`ksched.runs.disclosures`)."""
 
 
 Simulate = Callable[[RunSpec, Progress], RunOutput]

@@ -30,12 +30,13 @@ from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
 from ksched.runs.direct.omitted import NeedsFullModel, OmittedFieldRead, watching_for_handovers
+from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.probes import PROBES
-from ksched.runs.recording.recorder import Recorder, submitter_table
+from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
 from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
@@ -195,6 +196,7 @@ class Simulation:
     def _build(
         self, spec: RunSpec, progress: Progress, kernel: Kernel | None, setup: Setup, direct: bool, takes_samples: bool
     ) -> None:
+        self._setup = setup
         self._trace = setup.trace()
         options = spec.config["replay"]
         assert setup.scheduler is not None
@@ -329,13 +331,15 @@ class Simulation:
         if self._plugin_values.rows:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
+        renamed_jobs = original_names(self._trace)
+        disclosures = disclosures_of(self._setup, self.unknown_names.run_times_read, self.recorder.preferred_scores())
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:
             self.cluster.close()
         if is_long:
             del self._driver.replay
             release_trace(self._trace)
-        tables = self.recorder.tables(can_end=self._mode == "timestamp")
+        tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         pods: pa.Table = tables.pop("pods")
         if is_long:
             optional["pods"] = self.recorder.store_pods(pods)
@@ -350,6 +354,7 @@ class Simulation:
             notes=self._driver.notes(),
             timing=timing or {},
             attempts=self.recorder.decisions.attempts,
+            disclosures=disclosures,
         )
 
 

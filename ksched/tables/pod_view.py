@@ -48,7 +48,7 @@ from ksched.objects.wellknown import (
     WORKLOAD_ANNOTATION,
 )
 from ksched.tables import unknown_names
-from ksched.tables.unknown_names import note, note_optional, note_present, watched
+from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
 _SPEC_CACHE_SIZE = 1 << 16
@@ -159,6 +159,11 @@ class PodView:
         return self.pod.metadata.labels
 
     @property
+    def shared_labels(self) -> Mapping[str, str]:
+        """The labels, possibly without the completion index, in a map that a job's pods may share; internal."""
+        return self.pod.metadata.labels
+
+    @property
     def label_key(self) -> tuple[tuple[str, str], ...]:
         """The labels as a sorted tuple: equal for pods that no label selector can distinguish."""
         if self._label_key is None:
@@ -220,6 +225,8 @@ class PodView:
         requested = self.plain_annotations.get(REQUESTED_RUN)
         if requested is None and unknown_names.watches_pods:
             note_optional("column", "requested run time")
+        if requested is not None:
+            note_run_time(REQUESTED_RUN)
         return _number(requested)
 
     @property
@@ -228,6 +235,8 @@ class PodView:
         estimate = self.plain_annotations.get(ESTIMATED_RUN)
         if estimate is None:
             note("estimate", "estimated_run_s")
+        else:
+            note_run_time(ESTIMATED_RUN)
         return _number(estimate)
 
     @property

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 from ksched.common.plugin_warnings import about_plugin
 from ksched.objects import Node
 from ksched.objects.resources import CPU, MEMORY
+from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.known_names import Kind, KnownNames
 
 if TYPE_CHECKING:
@@ -68,6 +69,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         self.maps_left = WATCHED_MAPS if has_user_code else 0
         self.seen: defaultdict[Kind, set[str]] = defaultdict(set)
         """The names that plugins were shown. They include those that controllers and admission add to the input."""
+        self.run_times_read: set[str] = set()
+        """The annotations with an estimated or requested run time whose value a plugin was given."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
         self._plugins = tuple(plugins)
@@ -159,6 +162,12 @@ def note_present(kind: Kind, names: Iterable[str]) -> None:
         _noted.seen[kind].update(names)
 
 
+def note_run_time(key: str) -> None:
+    """Record that a plugin was given the run time in a pod's annotation."""
+    if _noted is not None:
+        _noted.run_times_read.add(key)
+
+
 class _WatchedMap(dict[str, str]):
     """A copy of labels or annotations that notes the keys that are looked up in vain."""
 
@@ -170,6 +179,12 @@ class _WatchedMap(dict[str, str]):
             return True
         note_optional(self.kind, str(key))
         return False
+
+    def __getitem__(self, key: str) -> str:
+        value = dict.__getitem__(self, key)
+        if key in (ESTIMATED_RUN, REQUESTED_RUN):
+            note_run_time(key)
+        return value
 
     def __missing__(self, key: str) -> str:
         note_optional(self.kind, str(key))

@@ -212,6 +212,12 @@ def named_workload_of(trace: Trace) -> NamedWorkload | None:
     return None
 
 
+def has_synthetic_requests(trace: Trace) -> bool:
+    """Return whether ksched made a trace's requested run times from its true ones."""
+    is_generated = trace.manifest.importer == "ksched.traces.generate"
+    return is_generated or any(edit.startswith("requested run times: ") for edit in trace.manifest.edits)
+
+
 def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
     """Cut a named workload out of its public trace. Raise InputError if that lacks its jobs or nodes."""
     # The edits load traces by name, so they import this module.

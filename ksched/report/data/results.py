@@ -188,6 +188,7 @@ class InMemoryRun(Run):
             counts={name: table.num_rows for name, table in output.tables.items()},
             notes=output.notes,
             config=spec.config,
+            facts=output.disclosures,
             tables=output.tables,
         )
 

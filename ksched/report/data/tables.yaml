@@ -32,6 +32,16 @@ recorded:
       t_stopped_us: [time, "When its process stopped, which the api-server may learn later; null: not known."]
       useful_s: [number, "Work that this attempt contributed to its replica.", s at nominal speed]
       wasted_s: [number, "Work that was lost, and restart overhead.", s at nominal speed]
+      disk_b: [integer, "Request of ephemeral storage.", bytes]
+      original_job: [text, "The name of its job in the trace or job table, also where a draw repeats the job."]
+      labels: [text, "Its labels, as in `app=web,tier=front`, without those by which controllers identify pods."]
+      is_daemon: [yes or no, "Whether it is a DaemonSet's pod or a static pod."]
+      preferred_weight: [integer, "Sum of the weights of its preferred node affinity that its node matched when it was
+        bound; null: it has no such affinity, or no node."]
+      best_weight: [integer, "The highest such sum of any node at that time, or at its creation if it was never bound;
+        null: it has no preferred node affinity."]
+      untolerated_taints: [integer, "PreferNoSchedule taints that its node had when it was bound, and that it does not
+        tolerate; null: it has no node, or no node of the run had such a taint."]
 
   nodes:
     row: "One row per lifetime of a node, in order of joining. A change of its capacity begins a new row."
@@ -49,6 +59,10 @@ recorded:
       final_memory_b: [integer, "Memory requested by its pods at the end.", bytes]
       final_pods: [integer, "Pods on it at the end.", pods]
       final_gpu_milli: [integer, "GPU requested by its pods at the end.", thousandths of a device]
+      disk_b: [integer, "Allocatable ephemeral storage.", bytes]
+      labels: [text, "Its labels when the row begins, as in `disk=ssd,pool=a`."]
+      taints: [text, "Its taints at that time, as in `spare=true:PreferNoSchedule`, separated by commas."]
+      preferred_labels: [text, "Those of its labels that the preferred node affinity of some pod names."]
 
   decisions:
     row: "One row per attempt to place a pod, in order. With `replay: {decisions: counted}`, a pod's consecutive

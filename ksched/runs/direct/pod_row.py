@@ -148,6 +148,11 @@ class PodRow(PodView):
         return watched("pod label", labels) if unknown_names.watches_pods else labels
 
     @property
+    def shared_labels(self) -> Mapping[str, str]:
+        """The labels without the completion index."""
+        return self.submission.labels
+
+    @property
     def annotations(self) -> Mapping[str, str]:
         """The pod's annotations."""
         annotations: Mapping[str, str] = self.plain_annotations

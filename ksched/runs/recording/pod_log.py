@@ -1,4 +1,4 @@
-"""Tables ``pods`` and ``nodes``: a row for every pod and every node that ever existed."""
+"""Table ``pods``: a row for every pod that ever existed."""
 
 from __future__ import annotations
 
@@ -14,12 +14,23 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.accounting.arrays import Groups
-from ksched.objects import CPU, MEMORY, Node, Pod, allocatable_amounts, node_devices
-from ksched.objects.resources import PODS
-from ksched.objects.wellknown import FAILED, FINISHED, RUNNING, ZONE_LABEL
+from ksched.objects import CPU, MEMORY, Pod
+from ksched.objects.apis.batch import job_labels
+from ksched.objects.daemons import belongs_to_node
+from ksched.objects.resources import EPHEMERAL_STORAGE
+from ksched.objects.wellknown import (
+    COMPLETION_INDEX,
+    FAILED,
+    FINISHED,
+    ONE_PER_NODE_LABEL,
+    RUNNING,
+    TEMPLATE_HASH_LABEL,
+    WORKLOAD_ANNOTATION,
+)
 from ksched.runs.jobs.interruptions import PREEMPTION, Interruption, interruption_of
 from ksched.runs.recording.columns import BLOCK, NEVER, Labels, Texts, integers, numbers, times
-from ksched.tables import NodeTable, PodView, SpecInfo
+from ksched.runs.recording.preferences import NodeVersions, Preferences
+from ksched.tables import PodView, SpecInfo
 from ksched.units import SECOND
 
 if TYPE_CHECKING:
@@ -35,8 +46,32 @@ _ZERO = array("i", [0]) * _GROWTH
 _NO_WORK = array("q", [0]) * _GROWTH
 _NO_REPLICA = array("i", [-1]) * _GROWTH
 
-_Requests = tuple[int, int, int, int, int]
-"""Millicores, bytes, milli-GPU, GPUs and priority."""
+_GENERATED_LABELS = frozenset(
+    {
+        *job_labels(None, None),
+        COMPLETION_INDEX,
+        TEMPLATE_HASH_LABEL,
+        "controller-revision-hash",
+        "pod-template-generation",
+        "statefulset.kubernetes.io/pod-name",
+        "apps.kubernetes.io/pod-index",
+        WORKLOAD_ANNOTATION,
+        ONE_PER_NODE_LABEL,
+    }
+)
+"""The labels by which controllers and the replay identify pods. The table has columns for that."""
+
+
+class _Requests(NamedTuple):
+    """What the table keeps of a spec. ``preference`` is a code of :class:`Preferences`."""
+
+    cpu_milli: int
+    memory_b: int
+    gpu_milli: int
+    gpu_count: int
+    priority: int
+    disk_b: int
+    preference: int
 
 
 class FirstPods(NamedTuple):
@@ -65,6 +100,10 @@ class PodLog:
         self._names = Texts()
         self._workload = Texts()
         self._job = Texts()
+        self._labels = Labels()
+        self._daemons: list[int] = []
+        """The rows of DaemonSets' pods and static pods."""
+        self.preferences = Preferences()
         self._index = array("i")
         self._replica = array("i")
         self._t_create = array("q")
@@ -111,6 +150,8 @@ class PodLog:
     def added(self, pod: Pod, t_us: int) -> None:
         """Record that a pod was created."""
         row = self.add([PodView(pod)], t_us)
+        if belongs_to_node(pod):
+            self._daemons.append(row)
         if pod.spec.scheduling_gates:
             self._outcome[row] = "gated"
         if pod.spec.node_name:
@@ -143,8 +184,25 @@ class PodLog:
             column.extend(map(attrgetter(name), pods))
         self._index.extend(map(attrgetter("index"), pods))
         codes, infos = self._codes, [pod.info for pod in pods]
-        code_of = {info: codes.setdefault(_requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
+        code_of = {info: codes.setdefault(self._requests_of(info), len(codes)) for info in dict.fromkeys(infos)}
         self._requests.extend(map(code_of.__getitem__, infos))
+        self._write_labels(pods)
+
+    def _requests_of(self, info: SpecInfo) -> _Requests:
+        gpus = info.gpu.count if info.gpu else 0
+        disk_b = info.requests.get(EPHEMERAL_STORAGE, 0)
+        return _Requests(*requested(info), gpus, info.priority, disk_b, self.preferences.code(info.spec))
+
+    def _write_labels(self, pods: Sequence[PodView]) -> None:
+        latest = None
+        text = ""
+        for pod in pods:
+            labels = pod.shared_labels
+            if labels is not latest:  # the pods of a job come in a row
+                latest = labels
+                keys = labels.keys() - _GENERATED_LABELS
+                text = label_list((key, labels[key]) for key in keys) if keys else ""
+            self._labels.append(text)
 
     def _grow(self) -> None:
         self._room += _GROWTH
@@ -332,8 +390,14 @@ class PodLog:
         self._write()
         return Groups.of(self._workload.to_arrow(), numbers(self._index).astype(np.int64)).ranks()
 
-    def to_arrow(self, *, can_end: bool) -> pa.Table:
-        """Build the table. ``can_end``: whether pods of this run end at all, so that unfinished ones are censored."""
+    def to_arrow(self, nodes: NodeVersions, original_names: pa.Table, *, can_end: bool) -> pa.Table:
+        """Build the table.
+
+        Args:
+            nodes: The history of the nodes.
+            original_names: The columns ``job`` and ``original_job`` of the jobs that have another name in the trace.
+            can_end: Whether pods of this run end at all, so that unfinished ones are censored.
+        """
         before, rows = self._incarnations(), slice(len(self))
         ended = times(self._t_end, rows)
         censored = pc.and_(pc.is_null(ended), can_end)
@@ -342,6 +406,16 @@ class PodLog:
         i32 = pa.int32()
         requests, codes = self._distinct_requests(), numbers(self._requests)
         self._job.share(self._workload)
+        jobs = self._job.to_arrow()
+        original_jobs = jobs
+        if len(original_names):
+            renamed = original_names["original_job"].take(pc.index_in(jobs, original_names["job"]))
+            original_jobs = pc.coalesce(renamed, jobs)
+        is_daemon = np.zeros(len(self), dtype=np.bool_)
+        is_daemon[self._daemons] = True
+        node_names = self._node.to_strings(rows)
+        created_us, bound_us, _ = self.start_times()
+        decided_us = np.maximum(created_us, bound_us)
         return pa.table(
             {
                 "pod": self._names.to_arrow()[rows],
@@ -353,7 +427,7 @@ class PodLog:
                 "t_running_us": times(self._t_running, rows),
                 "t_finished_us": times(self._t_finished, rows),
                 "t_deleted_us": times(self._t_deleted, rows),
-                "node": self._node.to_strings(rows),
+                "node": node_names,
                 "outcome": self._outcome.to_arrow(rows),
                 "reason": self._reason.to_strings(rows),
                 "attempts": integers(self._attempts, i32, rows),
@@ -363,12 +437,17 @@ class PodLog:
                 "gpu_count": pa.array(requests[codes, 3]).cast(i32),
                 "priority": pa.array(requests[codes, 4]).cast(i32),
                 "censored": censored,
-                "job": self._job.to_arrow(),
+                "job": jobs,
                 "replica": integers(self._replica, i32, rows),
                 "t_end_us": ended,
                 "t_stopped_us": times(self._t_stopped, rows),
                 "useful_s": numbers(self._useful_ns)[rows] / SECOND,
                 "wasted_s": numbers(self._wasted_ns)[rows] / SECOND,
+                "disk_b": pa.array(requests[codes, 5]),
+                "original_job": original_jobs,
+                "labels": self._labels.to_arrow(),
+                "is_daemon": is_daemon,
+                **nodes.outcomes(self.preferences, requests[codes, 6], node_names, decided_us),
             }
         )
 
@@ -377,8 +456,13 @@ class PodLog:
         return np.fromiter(map(self.cut_off.__contains__, zip(workloads, self._index, strict=True)), np.bool_)
 
     def _distinct_requests(self) -> Ints:
-        """Return the requests by code, int64[codes, 5] (see _Requests)."""
-        return np.array(list(self._codes), dtype=np.int64).reshape(-1, 5)
+        """Return the requests by code, int64[codes, fields of _Requests]."""
+        return np.array(list(self._codes), dtype=np.int64).reshape(-1, len(_Requests._fields))
+
+    def preferred_labels(self) -> set[str]:
+        """Return the keys of the node labels that some pod prefers."""
+        self._write()
+        return self.preferences.label_keys()
 
     def row(self, uid: str) -> int | None:
         """Return the row of a pod that exists."""
@@ -418,97 +502,11 @@ class PodLog:
         return demand
 
 
-class _Specs:
-    """The specs of many pods: thousands of pods share a few specs, each of which is read once."""
-
-    def __init__(self, infos: Sequence[SpecInfo]) -> None:
-        self._distinct = {info: number for number, info in enumerate(dict.fromkeys(infos))}
-        self._numbers = np.fromiter(map(self._distinct.__getitem__, infos), dtype=np.intp, count=len(infos))
-
-    def read(self, read: Callable[[SpecInfo], int | tuple[int, ...]]) -> Ints:
-        """Apply ``read`` to every pod's spec; return int64[pods] or int64[pods, k]."""
-        return np.array([read(info) for info in self._distinct], dtype=np.int64)[self._numbers]
-
-
-class NodeLog:
-    """One row per lifetime of a node, in order of joining."""
-
-    def __init__(self) -> None:
-        self._rows: list[tuple[Node, int]] = []
-        self._removed: dict[int, int] = {}
-        self._row: dict[str, int] = {}
-
-    def added(self, node: Node, t_us: int) -> None:
-        """Record that a node joined."""
-        self._row[node.name] = len(self._rows)
-        self._rows.append((node, t_us))
-
-    def changed(self, node: Node, t_us: int) -> None:
-        """Begin a new row if a node has been resized."""
-        row = self._row.get(node.name)
-        if row is not None and self._rows[row][0].status.allocatable != node.status.allocatable:
-            self.deleted(node, t_us)
-            self.added(node, t_us)
-
-    def deleted(self, node: Node, t_us: int) -> None:
-        """Record that a node left."""
-        row = self._row.pop(node.name, None)
-        if row is not None:
-            self._removed[row] = t_us
-
-    def to_arrow(self, table: NodeTable) -> pa.Table:
-        """Build the table ``nodes``, with final requests from the scheduler's ``table``."""
-        nodes = [node for node, _ in self._rows]
-        allocatable = [allocatable_amounts(node.status) for node in nodes]
-        devices = [node_devices(node) for node in nodes]
-        final = self._final(table)
-
-        def column(values: list[int], kind: pa.DataType | None = None) -> pa.Array:
-            return pa.array(values, kind or pa.int64())
-
-        return pa.table(
-            {
-                "node": pa.array([node.name for node in nodes], pa.string()),
-                "t_add_us": column([t for _, t in self._rows]),
-                "t_remove_us": pa.array([self._removed.get(row) for row in range(len(nodes))], pa.int64()),
-                "cpu_milli": column([amounts.get(CPU, 0) for amounts in allocatable]),
-                "memory_b": column([amounts.get(MEMORY, 0) for amounts in allocatable]),
-                "pods": column([amounts.get(PODS, 0) for amounts in allocatable]),
-                "gpu_count": column([d.count for d in devices], pa.int32()),
-                "gpu_model": pa.array([d.model for d in devices], pa.string()),
-                "zone": pa.array([node.metadata.labels.get(ZONE_LABEL, "") for node in nodes], pa.string()),
-                "final_cpu_milli": pa.array(final[:, 0]),
-                "final_memory_b": pa.array(final[:, 1]),
-                "final_pods": pa.array(final[:, 2]),
-                "final_gpu_milli": pa.array(final[:, 3]),
-            }
-        )
-
-    def _final(self, table: NodeTable) -> Ints:
-        """Return requested cpu, memory, pods and milli-GPU at the end, int64[nodes, 4]; zero for a node that left."""
-        rows: list[int] = []
-        infos: list[SpecInfo] = []
-        for name, row in self._row.items():
-            if name in table.index:
-                on_node = [placed.pod.info for placed in table.pods_on(name)]
-                rows += [row] * len(on_node)
-                infos += on_node
-        final = np.zeros((len(self._rows), 4), dtype=np.int64)
-        if infos:
-            np.add.at(final, rows, _Specs(infos).read(_held))
-        return final
-
-
-def _requests_of(info: SpecInfo) -> _Requests:
-    return (*requested(info), info.gpu.count if info.gpu else 0, info.priority)
-
-
 def requested(info: SpecInfo) -> tuple[int, int, int]:
     """Return the millicores, bytes and milli-GPUs that a spec requests."""
     return (info.requests.get(CPU, 0), info.requests.get(MEMORY, 0), info.gpu.total_milli if info.gpu else 0)
 
 
-def _held(info: SpecInfo) -> tuple[int, int, int, int]:
-    """Return a pod's cpu, memory, pod slot and milli-GPU."""
-    cpu, memory, gpu_milli = requested(info)
-    return cpu, memory, 1, gpu_milli
+def label_list(labels: Iterable[tuple[str, str]]) -> str:
+    """Format labels as kubectl does: ``disk=ssd,tier=web``."""
+    return ",".join(f"{key}={value}" for key, value in sorted(labels))

@@ -23,12 +23,14 @@ from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.recording.columns import ROWS, TableFile, integers
 from ksched.runs.recording.decision_log import DecisionLog
 from ksched.runs.recording.failure_log import CauseLog, FailureLog
-from ksched.runs.recording.pod_log import Ints, NodeLog, PodLog
+from ksched.runs.recording.node_log import NodeLog
+from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
 from ksched.runs.recording.request_rate import RequestRate
 from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
 from ksched.tables import NodeTable
 from ksched.traces import Trace
+from ksched.traces.edit.resampling import undrawn_names
 from ksched.traces.specs import object_name
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
@@ -161,7 +163,7 @@ class Recorder:
         """Take the final sample, unless it would repeat the last one. The cluster may be released afterwards."""
         if self._last_sample != (self.now_us, self.decisions.attempts, self.pods.running):
             self.sample()
-        self._final_nodes = self.nodes.to_arrow(self._table)
+        self._final_nodes = self.nodes.to_arrow(self._table, self.pods.preferred_labels())
 
     def sample(self) -> None:
         """Measure the cluster now."""
@@ -205,18 +207,33 @@ class Recorder:
         file.close()
         return file
 
-    def tables(self, *, can_end: bool) -> dict[str, pa.Table | TableFile]:
-        """Return the result tables by name, after :meth:`finish`. ``can_end``: see PodLog.to_arrow."""
+    def preferred_scores(self) -> set[str]:
+        """Name the default scores for which the run's pods or nodes state a preference, after :meth:`finish`."""
+        scores = set(self.pods.preferences.scores)
+        if self.nodes.versions.has_soft_taints:
+            scores.add("TaintToleration")
+        return scores
+
+    def tables(self, original_names: pa.Table, *, can_end: bool) -> dict[str, pa.Table | TableFile]:
+        """Return the result tables by name, after :meth:`finish`. The arguments are those of PodLog.to_arrow."""
         demand = self.pods.demand(as_tried=self.arrives_when_tried)
         events = self.failures.finish()
         return {
-            "pods": self.pods.to_arrow(can_end=can_end),
+            "pods": self.pods.to_arrow(self.nodes.versions, original_names, can_end=can_end),
             "nodes": self._final_nodes,
             "decisions": self.decisions.finished(),
             "samples": self.samples.to_arrow(demand),
             "events": events,
             **{name: probe_table(probe, self._probed, demand[:, GPU]) for name, probe in self._probes.items()},
         }
+
+
+def original_names(trace: Trace) -> pa.Table:
+    """List the jobs whose name in a replay is not that of the trace: it was invalid, or a draw repeated the job."""
+    names = trace.workloads.column("name").to_pylist()
+    jobs = pa.array(map(object_name, names, column(trace.workloads, "workload_id").tolist()), pa.string())
+    table = pa.table({"job": jobs, "original_job": undrawn_names(trace)})
+    return table.filter(pc.not_equal(table["job"], table["original_job"]))
 
 
 _SUBMITTERS = ("user", "tenant", "queue")

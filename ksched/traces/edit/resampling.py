@@ -20,7 +20,7 @@ from ksched.traces.edit.jobs import together
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, moved
 from ksched.traces.kubernetes.queue_lifetimes import always_admitting
 from ksched.traces.schema import WorkloadKind
-from ksched.traces.trace import Array, column, valid, with_column, workload_rows
+from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
 
 Unit = Literal["days", "users"]
 _DAY = 86_400_000_000
@@ -152,6 +152,15 @@ def _renamed(table: pa.Table, copy: Array) -> pa.Table:
     """Append to the name of each repeated job or pod the number of the repetition."""
     suffixes = pa.array(["", *(f"-copy{number}" for number in range(1, int(copy.max()) + 1))]).take(copy)
     return with_column(table, "name", pc.binary_join_element_wise(table["name"].cast(pa.utf8()), suffixes, ""))
+
+
+def undrawn_names(trace: Trace) -> pa.ChunkedArray:
+    """Return the name that each job had before a draw repeated it."""
+    names = trace.workloads["name"].cast(pa.utf8())
+    if not any(edit.startswith("draw ") for edit in trace.manifest.edits):
+        return names
+    stems = pc.replace_substring_regex(names, r"-copy\d+$", "")
+    return pc.if_else(pc.is_in(stems, names), stems, names)  # the first copy keeps its name
 
 
 def _numbered(workloads: pa.Table, part: Array) -> pa.Table:

@@ -1,0 +1,50 @@
+"""The advantages that a policy had in a run, which a report has to disclose.
+
+``foresight`` is "exact" if it read the true run times, and "derived" if it read estimates that were made from them.
+``unscored`` lists the default scores that it lacks although the input has preferences for them. ``has_own_score`` says
+that a user's score may stand in their place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from ksched.framework.protocols import is_shipped
+from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
+from ksched.runs.estimates import Estimates
+from ksched.runs.feature import Setup
+from ksched.traces.named_workloads import has_synthetic_requests
+
+
+def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scores: Collection[str]) -> dict[str, Any]:
+    """Return the keys that apply, given the annotations that plugins read and the scores that the input asks for."""
+    assert setup.scheduler is not None
+    disclosures: dict[str, Any] = {}
+    if foresight := _foresight(setup, run_times_read):
+        disclosures["foresight"] = foresight
+
+    unscored = set()
+    has_own_score = False
+    for profile in setup.scheduler.profiles:
+        plugins = [entry.plugin for entry in profile.points["score"]]
+        if profile.points["place"]:  # it replaces all scores
+            plugins = [entry.plugin for entry in profile.points["place"]]
+        inherited = {base.__name__ for plugin in plugins for base in plugin.cls.__mro__ if is_shipped(base)}
+        unscored |= set(preferred_scores) - inherited
+        has_own_score |= not all(is_shipped(plugin.cls) for plugin in plugins)
+    if unscored:
+        disclosures["unscored"] = sorted(unscored)
+        disclosures["has_own_score"] = has_own_score
+    return disclosures
+
+
+def _foresight(setup: Setup, run_times_read: Collection[str]) -> str:
+    assert setup.replay is not None
+    reads_requests = REQUESTED_RUN in run_times_read
+    if ESTIMATED_RUN in run_times_read and "estimates" in setup.replay:
+        estimates = Estimates.model_validate(setup.replay["estimates"])
+        if estimates.source == "run-time":
+            return "exact" if estimates.is_exact else "derived"
+        reads_requests |= estimates.source == "requested"
+    return "derived" if reads_requests and has_synthetic_requests(setup.trace()) else ""
