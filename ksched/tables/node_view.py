@@ -15,6 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, Node, Taint
+from ksched.objects.resources import amounts
 from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
@@ -252,6 +253,12 @@ class NodeView:
         self.reads |= NODE | RESOURCES
         row = self._table.resources.get(resource)
         return self._unknown(resource) if row is None else self._table.allocatable[row][self._select]
+
+    cpu_capacity = NodeField(
+        np.int64,
+        lambda node: amounts({**node.status.allocatable, **node.status.capacity}).get("cpu", 0),
+        "status.capacity of CPU in millicores, which includes what is reserved for the system, int64[n].",
+    )
 
     def declares(self, resource: str) -> BoolArray:
         """Return whether status.allocatable lists ``resource``, even as 0, bool[n]."""

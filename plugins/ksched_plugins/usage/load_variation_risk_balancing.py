@@ -12,6 +12,7 @@ from ksched.framework import Cycle
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import FloatArray, Int64Array
+from ksched_plugins.usage.pod_amounts import request_of
 from ksched_plugins.usage.trimaran_args import TrimaranArgs
 
 
@@ -43,7 +44,7 @@ class LoadVariationRiskBalancing:
             safety(
                 nodes.usage_mean(resource),
                 nodes.usage_deviation(resource),
-                pod.requests.get(resource, 0),
+                request_of(pod.spec, resource),
                 nodes.allocatable(resource),
                 self._margin,
                 self._sensitivity,

@@ -5,6 +5,7 @@ After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/trimaran
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache
 from typing import Any
 
@@ -13,10 +14,10 @@ from pydantic import Field
 from scipy.special import betainc
 
 from ksched.framework import Cycle
-from ksched.objects import CPU, MEMORY
-from ksched.objects.resources import amount
+from ksched.objects import CPU, MEMORY, PodSpec
 from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import FloatArray
+from ksched_plugins.usage.pod_amounts import limit_of, request_of
 from ksched_plugins.usage.trimaran_args import TrimaranArgs
 
 _LARGEST_VARIANCE = 0.99
@@ -26,7 +27,7 @@ _WEIGHTS = {CPU: 0.5, MEMORY: 0.5}
 
 class LowRiskOverCommitmentArgs(TrimaranArgs):
     """``smoothingWindowSize``: how many values of usage the metrics server averages. ``riskLimitWeights``: by resource,
-    the weight of the risk from limits against the measured risk."""
+    the weight of the risk from limits against the measured risk; one outside 0 to 1 is replaced by 0.5."""
 
     smoothing_window_size: int = Field(default=5, gt=0)
     risk_limit_weights: dict[str, float] = Field(default=_WEIGHTS)
@@ -45,23 +46,24 @@ class LowRiskOverCommitment:
 
     def __init__(self, args: LowRiskOverCommitmentArgs) -> None:
         self._smoothing = args.smoothing_window_size
-        self._weights = _WEIGHTS | args.risk_limit_weights
+        self._weights = _WEIGHTS | {name: value for name, value in args.risk_limit_weights.items() if 0 <= value <= 1}
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Any:
         """Score by risk, int64[n]; 0 for pods without requests and limits, and for nodes without metrics."""
-        if not any(limit_of(pod, resource) for resource in (CPU, MEMORY)):
+        if not any(limit_of(pod.spec, resource) for resource in (CPU, MEMORY)):
             return np.zeros(len(nodes), dtype=np.int64)
         risks = [self._risk(cycle, pod, nodes, resource) for resource in (CPU, MEMORY)]
         known = ~(np.isnan(nodes.usage(CPU)) & np.isnan(nodes.usage(MEMORY)))
         return np.where(known, np.floor(100 * (1 - np.maximum(*risks)) + 0.5), 0).astype(np.int64)
 
     def _risk(self, cycle: Cycle, pod: PodView, nodes: NodeView, resource: str) -> FloatArray:
-        allocatable, requested = nodes.allocatable(resource), nodes.requested(resource)
-        limits = requested + _beyond_requests(cycle, nodes, resource)
-        request = pod.requests.get(resource, 0)
+        allocatable = nodes.allocatable(resource)
+        requested = _total(cycle, nodes, request_of, resource)
+        limits = _total(cycle, nodes, limit_of, resource)
+        request = request_of(pod.spec, resource)
         return risk(
             np.minimum(requested + request, allocatable),
-            limits + limit_of(pod, resource),
+            limits + limit_of(pod.spec, resource),
             np.minimum(requested, allocatable),
             limits,
             allocatable,
@@ -71,24 +73,16 @@ class LowRiskOverCommitment:
         )
 
 
-def limit_of(pod: PodView | SpecInfo, resource: str) -> int:
-    """Return the total limit of the pod's containers, at least its request."""
-    limits = [container.resources.limits.get(resource) for container in pod.spec.containers]
-    return max(sum(amount(resource, limit) for limit in limits if limit is not None), pod.requests.get(resource, 0))
-
-
-def _beyond_requests(cycle: Cycle, nodes: NodeView, resource: str) -> FloatArray:
-    """Return the excess of limits over requests on each node, float64[n]."""
+def _total(cycle: Cycle, nodes: NodeView, of: Callable[[PodSpec, str], int], resource: str) -> FloatArray:
+    """Add up the requests or limits of the pods on each node, float64[n]."""
     running = cycle.running
 
     @cache  # most pods share their spec with others
-    def beyond(info: SpecInfo) -> int:
-        return limit_of(info, resource) - info.requests.get(resource, 0)
+    def of_spec(info: SpecInfo) -> int:
+        return of(info.spec, resource)
 
-    more = running.column(f"beyond {resource}", lambda other: beyond(other.info), np.int64)
-    if not more.any():
-        return np.zeros(len(nodes))
-    by_row = np.bincount(running.rows, more, minlength=int(nodes.rows.max(initial=0)) + 1)
+    amounts = running.column(f"Trimaran's {of.__name__} {resource}", lambda other: of_spec(other.info), np.int64)
+    by_row = np.bincount(running.rows, amounts, minlength=int(nodes.rows.max(initial=0)) + 1)
     found: FloatArray = by_row[nodes.rows].astype(np.float64)
     return found
 

@@ -5,7 +5,7 @@ After the plugin of that name in kubernetes-sigs/scheduler-plugins (pkg/trimaran
 
 from __future__ import annotations
 
-from collections import deque
+from itertools import takewhile
 from typing import Any
 
 import numpy as np
@@ -25,7 +25,7 @@ _REPORTED = 60 * SECOND
 
 
 class TargetLoadPackingArgs(TrimaranArgs):
-    """``targetUtilization``: percent of a node's CPU. A container without a limit is expected to use
+    """``targetUtilization``: percent of a node's CPU capacity. A container without a limit is expected to use
     ``defaultRequestsMultiplier`` times its request, one without either ``defaultRequests``."""
 
     target_utilization: int = Field(default=40, gt=0, lt=100)
@@ -60,15 +60,16 @@ class TargetLoadPacking:
     def __init__(self, args: TargetLoadPackingArgs) -> None:
         self._target = float(args.target_utilization)
         self._multiplier = args.default_requests_multiplier
-        self._unknown = amount(CPU, Quantity.parse(args.default_requests.get(CPU, "1000m")))
-        self._bound: deque[tuple[int, str, int]] = deque()
-        """Time, node and expected use of the latest pods."""
+        self._unknown = amount(CPU, Quantity.parse(args.default_requests.get(CPU, "0")))
+        self._bound: dict[str, tuple[int, str, int]] = {}
+        """By uid, the time, node and expected use of the latest pods, oldest first."""
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
         """Score highest where the pod brings a node to the target, int64[n]; 0 without metrics."""
-        used, allocatable = nodes.usage(CPU), nodes.allocatable(CPU)
+        used = nodes.usage(CPU)
+        capacity = nodes.cpu_capacity
         expected = used + self._expected(pod.spec) + self._unreported(cycle, nodes)
-        percent: FloatArray = np.where(allocatable > 0, 100 * expected / np.maximum(allocatable, 1), 0)
+        percent: FloatArray = np.where(capacity > 0, 100 * expected / np.maximum(capacity, 1), 0)
         target = self._target
         below = (100 - target) * percent / target + target
         beyond = np.where(percent > 100, 0, target * (100 - percent) / (100 - target))
@@ -78,14 +79,19 @@ class TargetLoadPacking:
 
     def post_bind(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Track the pod until its node's metrics include it."""
-        self._bound.append((cycle.now, node_name, self._expected(pod.spec)))
+        self._bound[pod.uid] = (cycle.now, node_name, self._expected(pod.spec))
+
+    def pod_gone(self, pod: PodView, now: int) -> None:
+        """Stop expecting usage from a pod that has ended."""
+        self._bound.pop(pod.uid, None)
 
     def _unreported(self, cycle: Cycle, nodes: NodeView) -> Int64Array:
         """Return the expected usage of pods bound too recently to appear in the metrics, int64[n]."""
         missing, scraped = np.zeros(len(cycle.cluster), dtype=np.int64), nodes.usage_time
-        while self._bound and scraped is not None and self._bound[0][0] <= scraped - _REPORTED:
-            self._bound.popleft()
-        for _, name, expected in self._bound:
+        if scraped is not None:
+            for uid in list(takewhile(lambda uid: self._bound[uid][0] <= scraped - _REPORTED, self._bound)):
+                del self._bound[uid]
+        for _, name, expected in self._bound.values():
             row = nodes.row_of(name)
             if row is not None:
                 missing[row] += expected

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from ksched.framework import Cycle
+from ksched.objects import Pod, Quantity
 from ksched.tables import NodeView, PodView
 from ksched.testing import Cluster, check_plugin, make_node, make_pod, make_table
 from ksched_plugins.usage.load_variation_risk_balancing import LoadVariationRiskBalancing, safety
@@ -34,11 +35,13 @@ class Measured:
         return np.full(len(names), (*self.percent.get(resource, ()), 0, 0)[1] / 100 * ROOM[resource])
 
 
-def score(plugin, pod, **percent):
-    table = make_table([make_node("node-1", cpu="1000m", memory="1Gi")])
+def score(plugin, pod, *, capacity="1000m", args=None, **percent):
+    node = make_node("node-1", cpu="1000m", memory="1Gi")
+    status = node.status.replaced(capacity={**node.status.capacity, "cpu": Quantity.parse(capacity)})
+    table = make_table([node.replaced(status=status)])
     table.metrics = Measured(**percent)
     view = PodView(pod)
-    (found,) = plugin(plugin.Args()).score(Cycle(table, view, 0, 0), view, NodeView(table)).tolist()
+    (found,) = plugin(plugin.Args(**args or {})).score(Cycle(table, view, 0, 0), view, NodeView(table)).tolist()
     return found
 
 
@@ -142,6 +145,49 @@ def test_a_pod_counts_before_its_node_reports_it():
 
     # Each is expected to use 1.5 of 4 cores: 37.5 %, then 75 %.
     assert [points(decision) for decision in cluster.decisions] == [96, 17]
+
+
+def test_a_pod_that_has_ended_no_longer_counts():
+    cluster = Cluster(1, options={"usage": {}}, plugins=[TargetLoadPacking])
+    cluster.run(60 * 10**9)
+    cluster.apply(make_pod("a", cpu=1))
+    cluster.client.delete(type(cluster.until("a is Running")), "default", "a", grace_seconds=0)
+    cluster.until("a is Deleted")
+    cluster.apply(make_pod("b", cpu=1))
+    cluster.until("b is Running")
+    assert [decision.top[0].scores["TargetLoadPacking"] for decision in cluster.decisions] == [96, 96]
+
+
+@pytest.mark.parametrize(
+    ("plugin", "whole", "reserved"),
+    [
+        (TargetLoadPacking, 33, 78),  # 50% or 25% of the capacity
+        (LoadVariationRiskBalancing, 75, 75),
+        (LowRiskOverCommitment, 100, 100),
+    ],
+)
+def test_only_target_load_packing_counts_reserved_cpu(plugin, whole, reserved):
+    assert [score(plugin, limited(500), capacity=cpus, cpu=(0,)) for cpus in ("1", "2")] == [whole, reserved]
+
+
+def with_init_container(requests, limits, **fields):
+    pod = limited(200).to_dict()
+    resources = {"requests": {"cpu": requests}, "limits": {"cpu": limits}}
+    pod["spec"]["initContainers"] = [{"name": "init", "image": "init", "resources": resources, **fields}]
+    return Pod.model_validate(pod)
+
+
+def test_the_risk_plugins_add_up_containers_as_trimaran_does():
+    sidecar = with_init_container("400m", "400m", restartPolicy="Always")
+    assert score(LoadVariationRiskBalancing, sidecar, cpu=(0,)) == 80, "400m, not 600m"
+    bursting = with_init_container("200m", "1800m")
+    assert score(LowRiskOverCommitment, bursting, cpu=(0,)) == 75, "half of the 1600m beyond the request do not fit"
+
+
+@pytest.mark.parametrize(("weight", "expected"), [(1, 50), (0, 100), (2, 75), (-1, 75)])
+def test_an_invalid_risk_weight_becomes_the_default(weight, expected):
+    args = {"riskLimitWeights": {"cpu": weight}}
+    assert score(LowRiskOverCommitment, with_init_container("200m", "1800m"), args=args, cpu=(0,)) == expected
 
 
 @pytest.mark.parametrize("plugin", [TargetLoadPacking, LoadVariationRiskBalancing, LowRiskOverCommitment])
