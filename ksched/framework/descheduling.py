@@ -16,6 +16,7 @@ points and their order are those of kubernetes-sigs/descheduler (pkg/framework/t
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Literal, Protocol, runtime_checkable
 
 from pydantic import Field, model_validator
@@ -57,6 +58,21 @@ class Selector(CamelOptions):
         )
 
 
+class StrategyArgs(CamelOptions):
+    """Arguments of a ported strategy, which may have values that ksched runs and upstream refuses."""
+
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to. Each becomes a warning."""
+        return []
+
+
+@dataclass
+class Eviction:
+    """The outcome of one eviction. It has ``failed`` if the evictor, a limit or a disruption budget refused it."""
+
+    failed: bool = False
+
+
 class DeschedulingCycle(Protocol):
     """The context of a strategy in one descheduler round."""
 
@@ -76,6 +92,15 @@ class DeschedulingCycle(Protocol):
 
     def may_evict(self, pod: PodView) -> bool:
         """Return whether the evictor's rules allow evicting the pod."""
+
+    def is_candidate(self, pod: PodView) -> bool:
+        """Return whether they do apart from ``nodeFit`` and ``namespaceLabelSelector``, which upstream tests last."""
+
+    def follow(self, pod: PodView) -> Eviction:
+        """Ask for the outcome for the pod that a generator yields next: it resumes once that is known.
+
+        The cluster may change meanwhile, so read ``nodes`` before the first such pod.
+        """
 
     def fits(self, pod: PodView) -> BoolArray:
         """Return where else the scheduler's filters would let the pod run, bool[n]."""

@@ -85,6 +85,7 @@ class Cluster(AssembledCluster):
         self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(len(source.nodes())), self._warned)
         self.populate(source)
+        print_new([text for feature in self.features for text in feature.scenario_warnings()], self._warned)
         faults = self.feature(FaultsFeature)
         self.faults = Faults(self, chosen.faults) if faults is None else faults.injector
 

@@ -20,6 +20,7 @@ from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.features.autoscaling.recorded import protecting_bare_pods, recorded_groups, without_nodes
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
+from ksched.framework.descheduling import StrategyArgs
 from ksched.framework.jobs.node_limits import Labels
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
@@ -103,7 +104,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
             for name, args in profile.strategies.items():
                 location = self._where("descheduler", *path, "strategies", name)
                 plugin = find(setup.references.get(name, name), base=setup.folder, where=location, family=STRATEGIES)
-                found.append((plugin, Strategy(plugin.make(args, where=location), profile.evictor)))
+                instance = plugin.make(args, where=location)
+                found.append((plugin, Strategy(instance, profile.evictor, _upstream_errors(plugin, args))))
         return found
 
     def _where(self, *path: str | int) -> str:
@@ -213,6 +215,9 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         found, scaler = list(self.components.warnings), self.components.scaler
         if self.options.descheduler is not None and not self._strategies:
             found.append("the descheduler enables no strategy: list one under plugins.deschedule or plugins.balance")
+        for plugin, strategy in self._strategies:
+            refusal = f"the real descheduler would refuse the arguments of {plugin.name}"
+            found += [f"{refusal}: {error}" for error in strategy.upstream_errors]
         if isinstance(scaler, Karpenter) and scaler.cycles.found:
             found.append(
                 "Karpenter had to buy back a node that it had consolidated, and the run did not repeat this cycle; "
@@ -305,3 +310,10 @@ def place_of(found: PluginClass, base: Path) -> str:
     """Return a plugin reference that is independent of the working directory."""
     file, colon, name = found.reference.rpartition(":")
     return f"{(base / file).resolve()}:{name}" if colon and file.endswith(".py") else found.reference
+
+
+def _upstream_errors(plugin: PluginClass, args: Mapping[str, Any] | None) -> list[str]:
+    model = getattr(plugin.cls, "Args", None)
+    if model is None or not issubclass(model, StrategyArgs):
+        return []
+    return list(model.model_validate(args or {}).upstream_errors())

@@ -40,5 +40,6 @@ class HighNodeUtilization:
 
     def _selects(self, pod: PodView) -> bool:
         args = self._args
-        requests_one = not args.thresholds.keys().isdisjoint(pod.requests)
+        containers = (*pod.spec.containers, *pod.spec.init_containers)
+        requests_one = any(name in container.resources.requests for container in containers for name in args.thresholds)
         return args.evictable_namespaces.admits(pod.namespace) and (requests_one or not args.eviction_modes)

@@ -24,20 +24,31 @@ class RemovePodsViolatingInterPodAntiAffinity:
         """Evict one pod of each conflicting pair. As upstream, both must be selected by the arguments."""
         selects = self._args.selects
         by_node = {name: {pod.uid: pod for pod in cycle.pods_on(name) if selects(pod)} for name in nodes.names.tolist()}
+        labels = {node.name: node.metadata.labels for node in nodes.objects}
         for name, pods in by_node.items():
             for pod in sorted(pods.values(), key=first_to_go):
-                if cycle.may_evict(pod) and _is_violated(pod, name, by_node, nodes):
-                    del pods[pod.uid]
+                if _is_violated(pod, name, by_node, labels) and cycle.may_evict(pod):
+                    eviction = cycle.follow(pod)
                     yield pod
+                    if not eviction.failed:
+                        del pods[pod.uid]
 
 
-def _is_violated(pod: PodView, node: str, there: Mapping[str, Mapping[str, PodView]], nodes: NodeView) -> bool:
-    """Return whether the pod's anti-affinity matches another pod in its domain."""
+def _is_violated(
+    pod: PodView, node: str, there: Mapping[str, Mapping[str, PodView]], labels: Mapping[str, Mapping[str, str]]
+) -> bool:
+    """Return whether the pod's anti-affinity matches another pod on its node or in its domain.
+
+    As upstream, a term's namespaceSelector is ignored, and pods are told apart by name.
+    """
     for term in terms_of(pod).required_anti:
-        domains = nodes.label(term.topology_key)
-        own = domains[nodes.names == node]
-        for name in nodes.names[(domains == own) & (domains != "")].tolist():
+        namespaces = term.namespaces or {pod.namespace}
+        domain = labels[node].get(term.topology_key)
+        neighbours = [node]
+        if domain is not None:
+            neighbours = [name for name in there if labels[name].get(term.topology_key) == domain]
+        for name in neighbours:
             for other in there[name].values():
-                if other is not pod and term.matches(other.namespace, other.labels, nodes.namespaces):
+                if other.name != pod.name and other.namespace in namespaces and term.matcher.matches(other.labels):
                     return True
     return False

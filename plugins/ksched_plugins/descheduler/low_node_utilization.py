@@ -9,7 +9,7 @@ from pydantic import NonNegativeInt, field_validator
 
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.tables import NodeView, PodView
-from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs
+from ksched_plugins.descheduler.utilization import Utilization, UtilizationArgs, threshold_errors
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -37,6 +37,17 @@ class LowNodeUtilizationArgs(UtilizationArgs):
     def _by_requests(cls, value: Any) -> None:
         if value is not None:
             raise ValueError("measured usage is not modelled: remove this argument, and thresholds apply to requests")
+
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        targets = self.target_thresholds
+        errors = super().upstream_errors() + threshold_errors("targetThresholds", targets)
+        if self.thresholds.keys() != targets.keys():
+            errors.append("thresholds and targetThresholds must name the same resources")
+        elif not self.use_deviation_thresholds:
+            above = [name for name, value in self.thresholds.items() if value > targets[name]]
+            errors += [f"thresholds.{name} must not exceed targetThresholds.{name}" for name in above]
+        return errors
 
 
 class LowNodeUtilization:

@@ -27,6 +27,10 @@ class NodeAffinityArgs(SelectingArgs):
 
     node_affinity_type: tuple[AffinityType, ...] = Field((_REQUIRED,), min_length=1)
 
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        return [] if "node_affinity_type" in self.model_fields_set else ["nodeAffinityType must be set"]
+
 
 class RemovePodsViolatingNodeAffinity:
     """Evicts pods whose node violates their required node affinity, or is not the one that they prefer most."""

@@ -18,8 +18,14 @@ class NodeTaintsArgs(SelectingArgs):
     """
 
     excluded_taints: tuple[str, ...] = ()
-    included_taints: tuple[str, ...] = ()
+    included_taints: tuple[str, ...] | None = None
     include_prefer_no_schedule: bool = False
+
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        if self.included_taints and self.excluded_taints:
+            return ["set either includedTaints or excludedTaints, not both"]
+        return []
 
 
 class RemovePodsViolatingNodeTaints:
@@ -41,6 +47,8 @@ class RemovePodsViolatingNodeTaints:
                         yield pod
 
     def _counts(self, taint: Taint) -> bool:
-        names = {taint.key, f"{taint.key}={taint.value}"}
+        names = {taint.key}
+        if taint.value:
+            names.add(f"{taint.key}={taint.value}")
         included = self._args.included_taints
-        return names.isdisjoint(self._args.excluded_taints) and not (included and names.isdisjoint(included))
+        return names.isdisjoint(self._args.excluded_taints) and (included is None or not names.isdisjoint(included))

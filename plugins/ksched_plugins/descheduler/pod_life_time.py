@@ -66,6 +66,10 @@ class PodLifeTimeArgs(SelectingArgs):
             raise ValueError("set at least one of maxPodLifeTimeSeconds, states, conditions and exitCodes")
         return self
 
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        return ["maxPodLifeTimeSeconds must not be negative"] if (self.max_pod_life_time_seconds or 0) < 0 else []
+
 
 class PodLifeTime:
     """Evicts pods by age and status, the oldest first."""
@@ -90,7 +94,7 @@ class PodLifeTime:
         return (
             args.selects(pod)
             and args.owner_kinds.admits(*(owner.kind for owner in pod.pod.metadata.owner_references))
-            and (args.max_pod_life_time_seconds is None or cycle.age_s(pod) > args.max_pod_life_time_seconds)
+            and (args.max_pod_life_time_seconds is None or int(cycle.age_s(pod)) > args.max_pod_life_time_seconds)
             and (not args.states or not states.isdisjoint(args.states))
             and (not args.exit_codes or not codes.isdisjoint(args.exit_codes))
             and (not args.conditions or any(conditions))

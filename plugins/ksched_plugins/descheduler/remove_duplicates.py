@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+import math
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable
 
 import numpy as np
@@ -29,21 +30,41 @@ class RemoveDuplicates:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Select duplicates: pods with the same owner and images."""
-        grouped: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
+        """Select duplicates: pods with the same owners, controlling or not, and the same images."""
+        totals: Counter[Hashable] = Counter()
+        duplicates: defaultdict[Hashable, dict[str, list[PodView]]] = defaultdict(dict)
+        """By owner and node, the pods beyond the first."""
         for name in nodes.names.tolist():
+            seen = set()
             for pod in filter(self._args.selects, cycle.pods_on(name)):
-                owner = pod.pod.metadata.controller
-                if owner is not None and owner.kind not in self._args.exclude_owner_kinds and cycle.may_evict(pod):
-                    key = (pod.namespace, owner.kind, owner.name, tuple(sorted(pod.images)))
-                    grouped[key].setdefault(name, []).append(pod)
-        for by_node in grouped.values():
-            kinds = {pod.info: pod for pods in by_node.values() for pod in pods[1:]}
-            if not kinds:
-                continue
-            suitable = int(np.any([eligible(pod, nodes) for pod in kinds.values()], axis=0).sum())
-            if suitable < 2:
-                continue
-            fair = -(-sum(map(len, by_node.values())) // suitable)
-            for pods in by_node.values():
-                yield from pods[fair:]
+                keys = self._keys(pod)
+                if not keys or not cycle.may_evict(pod):
+                    continue
+                totals.update(keys)
+                if frozenset(keys) in seen:
+                    for key in keys:
+                        duplicates[key].setdefault(name, []).append(pod)
+                seen.add(frozenset(keys))
+        for key, by_node in duplicates.items():
+            if suitable := _count_suitable((pod for pods in by_node.values() for pod in pods), nodes):
+                fair = math.ceil(totals[key] / suitable)
+                for pods in by_node.values():
+                    yield from pods[fair - 1 :]
+
+    def _keys(self, pod: PodView) -> list[Hashable]:
+        """Return a key for each of the pod's owners; none if one is excluded. Init containers do not count."""
+        owners = pod.pod.metadata.owner_references
+        if any(owner.kind in self._args.exclude_owner_kinds for owner in owners):
+            return []
+        images = tuple(sorted(container.image or "" for container in pod.spec.containers))
+        return [(pod.namespace, owner.kind, owner.name, images) for owner in owners]
+
+
+def _count_suitable(pods: Iterable[PodView], nodes: NodeView) -> int:
+    """Count the nodes that any of the pods could use, leaving out pods that have only one."""
+    suitable = np.zeros(len(nodes), dtype=np.bool_)
+    for pod in {pod.info: pod for pod in pods}.values():
+        own = eligible(pod, nodes)
+        if own.sum() > 1:
+            suitable |= own
+    return int(suitable.sum())

@@ -20,6 +20,10 @@ class RemoveFailedPodsArgs(SelectingArgs):
     exclude_owner_kinds: tuple[str, ...] = ()
     min_pod_lifetime_seconds: int = 3600
 
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        return ["minPodLifetimeSeconds must not be negative"] if self.min_pod_lifetime_seconds < 0 else []
+
 
 class RemoveFailedPods:
     """Removes failed pods, so that their controllers replace them."""
@@ -33,7 +37,8 @@ class RemoveFailedPods:
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
         """Select failed pods, which are no longer counted on any node."""
         age = self._args.min_pod_lifetime_seconds
-        return [pod for pod in cycle.failed_pods() if cycle.age_s(pod) >= age and self._matches(pod)]
+        failed = [pod for pod in cycle.failed_pods() if cycle.age_s(pod) >= age and self._matches(pod)]
+        return sorted(failed, key=lambda pod: pod.pod.spec.node_name or "")
 
     def _matches(self, pod: PodView) -> bool:
         args = self._args

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from pydantic import model_validator
 
-from ksched.framework.descheduling import Selector
+from ksched.framework.descheduling import Selector, StrategyArgs
 from ksched.objects.core.pod import ContainerStateTerminated, ContainerStatus
 from ksched.tables import PodView
 from ksched_plugins.plugin_args import PluginArgs
@@ -31,7 +31,7 @@ class Names(PluginArgs):
         return not any(name in self.exclude for name in names)
 
 
-class NamespacedArgs(PluginArgs):
+class NamespacedArgs(PluginArgs, StrategyArgs):
     """``namespaces``: those to ``include`` or to ``exclude``."""
 
     namespaces: Names = Names()

@@ -18,9 +18,13 @@ class TooManyRestartsArgs(SelectingArgs):
     including_init_containers: bool = False
     states: tuple[Literal["Running", "CrashLoopBackOff"], ...] = ()
 
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        return ["podRestartThreshold must be at least 1"] if self.pod_restart_threshold < 1 else []
+
 
 class RemovePodsHavingTooManyRestarts:
-    """Evicts pods whose containers restart too often, most restarts first."""
+    """Evicts pods whose containers restart too often; on each node, most restarts first."""
 
     name = "RemovePodsHavingTooManyRestarts"
     Args = TooManyRestartsArgs
@@ -29,10 +33,10 @@ class RemovePodsHavingTooManyRestarts:
         self._args = args
 
     def deschedule(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Select pods whose restart count has reached the threshold."""
-        restarts = [(self._restarts(pod), pod) for pod in nodes.pods() if self._matches(pod)]
-        offenders = [(number, pod) for number, pod in restarts if number >= self._args.pod_restart_threshold]
-        return [pod for _, pod in sorted(offenders, key=lambda one: -one[0])]
+        """Select pods whose restart count has reached the threshold, finished ones included."""
+        pods = [pod for pod in (*nodes.pods(), *cycle.finished_pods()) if self._matches(pod)]
+        offenders = [pod for pod in pods if self._restarts(pod) >= self._args.pod_restart_threshold]
+        return sorted(offenders, key=lambda pod: (pod.pod.spec.node_name or "", -self._restarts(pod)))
 
     def _matches(self, pod: PodView) -> bool:
         args = self._args

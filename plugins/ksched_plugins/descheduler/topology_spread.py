@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
 from typing import Literal
 
 import numpy as np
@@ -12,6 +13,7 @@ import numpy as np
 from ksched.framework.descheduling import DeschedulingCycle
 from ksched.objects import LabelSelectorMatcher, TopologySpreadConstraint
 from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import BoolArray
 from ksched_plugins.descheduler.eligible import matching, tolerated
 from ksched_plugins.descheduler.selection import SelectingArgs
 from ksched_plugins.kubernetes.spread_constraints import HONOR, IGNORE, selector_of
@@ -35,30 +37,27 @@ class RemovePodsViolatingTopologySpreadConstraint:
         self._args = args
 
     def balance(self, nodes: NodeView, cycle: DeschedulingCycle) -> Iterable[PodView]:
-        """Balance each constraint, selecting a pod at most once. As upstream, only selected pods are counted."""
+        """Balance each constraint. As upstream, only pods that are selected and evictable are counted."""
         counted = {
-            name: [pod for pod in cycle.pods_on(name) if not pod.terminating and self._args.selects(pod)]
+            name: [pod for pod in cycle.pods_on(name) if self._args.selects(pod) and cycle.is_candidate(pod)]
             for name in nodes.names.tolist()
         }
-        pods = [pod for of_node in counted.values() for pod in of_node]
         named: dict[str, PodView] = {}
-        for constraint, selector, owner in self._distinct(pods):
-            key = constraint.topology_key or ""
-            taking_part = nodes.label(key) != ""
-            if (constraint.node_affinity_policy or HONOR) == HONOR:
-                taking_part = taking_part & matching(owner, nodes)
-            if (constraint.node_taints_policy or IGNORE) == HONOR:
-                taking_part = taking_part & tolerated(owner, nodes)
-            domains: dict[str, list[PodView]] = {str(domain): [] for domain in nodes.label(key)[taking_part]}
-            for name, domain in zip(nodes.names.tolist(), nodes.label(key).tolist(), strict=True):
-                if domain in domains:
-                    of_node = [pod for pod in counted[name] if pod.namespace == owner.namespace]
-                    domains[domain] += [pod for pod in of_node if selector.matches(pod.labels)]
+        for constraint, selector, owner in self._distinct(pod for pods in counted.values() for pod in pods):
+            values = [node.metadata.labels.get(constraint.topology_key or "") for node in nodes.objects]
+            included = _included(constraint, owner, nodes)
+            domains: dict[str, list[PodView]] = {}
+            for value, pods, is_included in zip(values, counted.values(), included.tolist(), strict=True):
+                members = [pod for pod in pods if pod.namespace == owner.namespace and not pod.terminating]
+                members = [pod for pod in members if selector.matches(pod.labels)]
+                if value is not None and (is_included or members):
+                    domains.setdefault(value, []).extend(members)
             average = sum(map(len, domains.values())) / max(len(domains), 1)
-            small = [domain for domain, members in domains.items() if len(members) < average]
-            wanting = taking_part & np.isin(nodes.label(key), small)
-            for pod in _surplus(domains.values(), constraint.max_skew or 1, cycle):
-                if not self._args.topology_balance_node_fit or (cycle.fits(pod) & wanting).any():
+            small = {domain for domain, members in domains.items() if len(members) < average}
+            wanting = included & np.array([value in small for value in values])
+            fits = cache(partial(_fits_any, cycle, wanting))
+            for pod in _surplus(domains.values(), constraint.max_skew or 1, fits):
+                if not self._args.topology_balance_node_fit or fits(pod):
                     named.setdefault(pod.uid, pod)
         return named.values()
 
@@ -66,32 +65,57 @@ class RemovePodsViolatingTopologySpreadConstraint:
         self, pods: Iterable[PodView]
     ) -> Iterator[tuple[TopologySpreadConstraint, LabelSelectorMatcher, PodView]]:
         """Collect the distinct constraints, each with a pod that has it."""
-        seen: defaultdict[str, list[tuple[TopologySpreadConstraint, LabelSelectorMatcher]]] = defaultdict(list)
+        seen: defaultdict[str, list[object]] = defaultdict(list)
         for pod in pods:
             for constraint in pod.spec.topology_spread_constraints:
                 if constraint.when_unsatisfiable not in self._args.constraints:
                     continue
-                one = (constraint, selector_of(constraint, pod.labels))
-                if one not in seen[pod.namespace]:
-                    seen[pod.namespace].append(one)
-                    yield *one, pod
+                selector = selector_of(constraint, pod.labels)
+                identity: list[object] = [constraint, selector]
+                if (constraint.node_affinity_policy or HONOR) == HONOR:
+                    identity += [pod.spec.node_selector, pod.spec.required_nodes]
+                if (constraint.node_taints_policy or IGNORE) == HONOR:
+                    identity.append(pod.tolerations)
+                if identity not in seen[pod.namespace]:
+                    seen[pod.namespace].append(identity)
+                    yield constraint, selector, pod
 
 
-def _surplus(domains: Iterable[list[PodView]], skew: int, cycle: DeschedulingCycle) -> Iterator[PodView]:
+def _included(constraint: TopologySpreadConstraint, pod: PodView, nodes: NodeView) -> BoolArray:
+    """Return the nodes that the constraint's inclusion policies admit, bool[n]."""
+    included = np.ones(len(nodes), dtype=np.bool_)
+    if (constraint.node_affinity_policy or HONOR) == HONOR:
+        included &= matching(pod, nodes)
+    if (constraint.node_taints_policy or IGNORE) == HONOR:
+        included &= tolerated(pod, nodes)
+    return included
+
+
+def _fits_any(cycle: DeschedulingCycle, nodes: BoolArray, pod: PodView) -> bool:
+    return bool((cycle.fits(pod) & nodes).any())
+
+
+def _last_goes_first(pod: PodView) -> tuple[bool, int]:
+    """Order a domain's pods. Upstream's code puts high priorities last, although its comments say the opposite."""
+    selects_nodes = pod.spec.node_selector or (pod.spec.affinity and pod.spec.affinity.node_affinity is not None)
+    return not selects_nodes, pod.priority
+
+
+def _surplus(domains: Iterable[list[PodView]], skew: int, fits: Callable[[PodView], bool]) -> Iterator[PodView]:
     """Select the pods to move from large to small domains without raising those above the average.
 
-    Pods are taken from the end of a domain, where evictable pods of low priority are sorted.
+    Pods are taken from the end of a domain, where those are sorted that ``fits`` finds a small domain for.
     """
-    ordered = sorted((sorted(pods, key=lambda pod: (cycle.may_evict(pod), -pod.priority)) for pods in domains), key=len)
+    ordered = sorted((sorted(pods, key=_last_goes_first) for pods in domains), key=len)
     if not ordered or len(ordered[-1]) - len(ordered[0]) <= skew:
         return
     average = sum(map(len, ordered)) / len(ordered)
     low, high = 0, len(ordered) - 1
     while low < high:
-        small, large = ordered[low], ordered[high]
-        if len(large) <= average:
+        if len(ordered[high]) <= average:
             high -= 1
-            continue
+        small = ordered[low]
+        large = ordered[high]
         difference = len(large) - len(small)
         number = min(
             math.ceil(len(large) - average), math.ceil(average - len(small)), math.ceil((difference - skew) / 2)
@@ -99,6 +123,7 @@ def _surplus(domains: Iterable[list[PodView]], skew: int, cycle: DeschedulingCyc
         if difference <= skew or number <= 0:
             low += 1
             continue
+        large.sort(key=fits)
         moved = large[-number:]
         del large[-number:]
         small += moved

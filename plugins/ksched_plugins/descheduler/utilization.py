@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import numpy as np
 from pydantic import field_validator
 
-from ksched.framework.descheduling import DeschedulingCycle
-from ksched.objects import CPU, MEMORY, PODS
+from ksched.framework.descheduling import DeschedulingCycle, StrategyArgs
+from ksched.objects import CPU, MEMORY, PODS, Taint
+from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
-from ksched_plugins.descheduler.eligible import first_to_go, tolerated
+from ksched_plugins.descheduler.eligible import first_to_go
 from ksched_plugins.descheduler.selection import Names
 from ksched_plugins.plugin_args import PluginArgs
 
 _ALL = 100.0
 
 
-class UtilizationArgs(PluginArgs):
+class UtilizationArgs(PluginArgs, StrategyArgs):
     """The arguments that both utilization strategies have."""
 
     thresholds: dict[str, float]
@@ -32,6 +33,18 @@ class UtilizationArgs(PluginArgs):
             raise ValueError("'include' is not supported, as in the descheduler: list the others under 'exclude'")
         return names
 
+    def upstream_errors(self) -> list[str]:
+        """List what upstream's validation objects to."""
+        return threshold_errors("thresholds", self.thresholds)
+
+
+def threshold_errors(key: str, thresholds: Mapping[str, float]) -> list[str]:
+    """List what is wrong with the percentages of one argument."""
+    if not thresholds:
+        return [f"{key} names no resource"]
+    invalid = {name: value for name, value in thresholds.items() if not 0 <= value <= _ALL}
+    return [f"{key}.{name} is {value:g}, but must be from 0 to 100" for name, value in invalid.items()]
+
 
 class Utilization:
     """Requested shares of allocatable: of the resources that have a threshold, and of cpu, memory and pod slots."""
@@ -42,7 +55,8 @@ class Utilization:
         self.named = len(thresholds)
         self.offered = nodes.allocatable_of(self.resources).astype(np.float64)
         self.used = nodes.requested_of(self.resources).astype(np.float64)
-        self.percent = np.divide(_ALL * self.used, self.offered, out=np.zeros_like(self.used), where=self.offered > 0)
+        # Upstream's order of operations decides about a node that is exactly at a threshold.
+        self.percent = np.divide(self.used, self.offered, out=np.zeros_like(self.used), where=self.offered > 0) * _ALL
 
     def limits(self, thresholds: Mapping[str, float]) -> np.ndarray[tuple[int, int], np.dtype[np.float64]]:
         """Return thresholds by resource, float64[k, 1]; 100 where unset."""
@@ -50,8 +64,13 @@ class Utilization:
 
     def around_mean(self, deviations: Mapping[str, float], sign: int) -> dict[str, float]:
         """Return thresholds that lie the given percentage points above (``sign`` 1) or below (-1) the nodes' mean."""
-        means = dict(zip(self.resources, self.percent.mean(axis=1).tolist(), strict=True))
-        return {name: min(max(means[name] + sign * deviations[name], 0), _ALL) for name in means if name in deviations}
+        thresholds = {}
+        for name, percent in zip(self.resources, self.percent, strict=True):
+            has_resource = self.nodes.declares(name)
+            if name in deviations and has_resource.any():
+                mean = float(percent[has_resource].mean())
+                thresholds[name] = min(max(mean + sign * deviations[name], 0), _ALL)
+        return thresholds
 
     def below(self, thresholds: Mapping[str, float]) -> BoolArray:
         """Return the nodes at or below all thresholds, bool[n]."""
@@ -78,20 +97,35 @@ class Utilization:
         With ``until_below``, drain the fullest sources first, down to that limit; otherwise drain completely, emptiest
         first. Only pods that ``selects`` accepts move, at most ``per_node`` from each node.
         """
-        cap = self.offered * self.limits(most) / _ALL
+        cap = np.trunc(self.limits(most) * 0.01 * self.offered)
         headroom = (cap - self.used)[:, targets].sum(axis=1)
         order = np.flatnonzero(sources)
         weight = self.used.sum(axis=0)[order]
-        names = self.nodes.names
-        for row in order[np.argsort(-weight if until_below else weight, kind="stable")].tolist():
-            used, moved = self.used[:, row].copy(), 0
-            for pod in sorted(cycle.pods_on(str(names[row])), key=first_to_go):
+        order = order[np.argsort(-weight if until_below else weight, kind="stable")]
+        pods_of = {row: cycle.pods_on(str(self.nodes.names[row])) for row in order.tolist()}
+        nodes = self.nodes.objects
+        taints_of_targets = [nodes[row].spec.taints for row in np.flatnonzero(targets).tolist()]
+        for row, pods in pods_of.items():
+            used = self.used[:, row].copy()
+            moved = 0
+            for pod in sorted(pods, key=first_to_go):
                 if moved == per_node or (headroom <= 0).any() or (until_below and (used <= cap[:, row]).all()):
                     break
-                if not selects(pod) or not cycle.may_evict(pod) or not tolerated(pod, self.nodes)[targets].any():
+                if not selects(pod) or not any(_tolerates(pod, taints) for taints in taints_of_targets):
+                    continue
+                if not cycle.may_evict(pod):
+                    continue
+                eviction = cycle.follow(pod)
+                yield pod
+                if eviction.failed:
                     continue
                 requested = np.array([1 if name == PODS else pod.requests.get(name, 0) for name in self.resources])
                 headroom -= requested
                 used -= requested
                 moved += 1
-                yield pod
+
+
+def _tolerates(pod: PodView, taints: Sequence[Taint]) -> bool:
+    """Apply upstream's test, which is stricter than the scheduler's: any effect counts, and so do the numbers."""
+    effects = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
+    return len(pod.tolerations) >= len(taints) and find_untolerated(taints, pod.tolerations, effects) is None

@@ -7,7 +7,7 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.objects import Node, Taint
-from ksched.testing import make_node, node_affinity, term
+from ksched.testing import make_node, make_pod, node_affinity, term
 from ksched_plugins.descheduler.topology_spread import _surplus
 from tests.unit.features.autoscaling.scaled import Scaled
 
@@ -101,15 +101,12 @@ def test_old_pods_and_failed_ones_go():
 
 
 def test_domains_are_evened_out_as_upstream_does_it():
-    class Cycle:
-        def may_evict(self, pod):
-            return True
-
     class Pod:
         priority = 0
+        spec = make_pod().spec
 
     domains = [[Pod() for _ in range(size)] for size in (2, 5, 3, 8, 5, 7)]
-    assert len(list(_surplus(domains, 1, Cycle()))) == 5, "all have five afterwards"
+    assert len(list(_surplus(domains, 1, lambda pod: True))) == 5, "all have five afterwards"
 
 
 @pytest.mark.parametrize(("taken", "moved"), [(0, 2), (10, 0)])

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_daemon, is_mirror, is_ready
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, budgets_of, is_mirror, is_ready
 from ksched.framework.descheduling import PREFER_NO_EVICTION
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES, PriorityClass
 from ksched.objects.core.node import Node
@@ -21,6 +21,8 @@ from ksched.tables import PodView
 
 EVICT = "descheduler.alpha.kubernetes.io/evict"
 """Pod annotation that overrides the evictor's rules, except ``node_fit`` and ``namespace_label_selector``."""
+_SOURCE = "kubernetes.io/config.source"
+"""Where a kubelet got the pod from. Any source but the api-server makes it a static pod."""
 _CRITICAL = min(SYSTEM_CLASSES.values())
 
 
@@ -49,15 +51,20 @@ class Evictor:
         rules = self._rules
         namespaces = rules.namespace_label_selector
         return (
-            (EVICT in pod.annotations or self._passes(pod))
+            self.is_candidate(pod)
             and (namespaces is None or namespaces.matches(self._snapshot.table.namespaces.labels(pod.namespace)))
             and (not rules.node_fit or not self._targets.isdisjoint(self._snapshot.other_places(pod)))
         )
+
+    def is_candidate(self, pod: PodView) -> bool:
+        """Test the rules that concern only the pod (upstream: Filter, as opposed to PreEvictionFilter)."""
+        return EVICT in pod.annotations or self._passes(pod)
 
     def _passes(self, pod: PodView) -> bool:
         rules, started, owners = self._rules, pod.pod.status.start_time, pod.pod.metadata.owner_references
         return (
             not is_mirror(pod.pod)
+            and pod.annotations.get(_SOURCE, "api") == "api"
             and not pod.terminating
             and not self._is_protected(pod.pod)
             and not (rules.no_eviction_policy == "Mandatory" and PREFER_NO_EVICTION in pod.annotations)
@@ -73,7 +80,7 @@ class Evictor:
         local = (volume.host_path is not None or volume.empty_dir is not None for volume in pod.spec.volumes)
         return (
             (not owned and ("FailedBarePods" in kinds or not failed))
-            or ("DaemonSetPods" in kinds and is_daemon(pod))
+            or ("DaemonSetPods" in kinds and any(owner.kind == "DaemonSet" for owner in pod.metadata.owner_references))
             or ("SystemCriticalPods" in kinds and (pod.spec.priority or 0) >= _CRITICAL)
             or ("PodsWithLocalStorage" in kinds and any(local))
             or ("PodsWithPVC" in kinds and self._has_protected_claim(pod))
@@ -126,20 +133,27 @@ class Limits:
         self._by_node: Counter[str | None] = Counter()
         self._by_namespace: Counter[str] = Counter()
 
-    def take(self, pod: PodView) -> bool:
-        """Count an eviction; return False if the pod was already taken or a limit is reached."""
-        options, node = self._options, pod.pod.spec.node_name
-        if (
+    def allow(self, pod: PodView) -> bool:
+        """Test whether the pod is not yet taken, and no limit is reached."""
+        options = self._options
+        return not (
             pod.uid in self.taken
             or _is_reached(options.max_evictions, len(self.taken))
-            or _is_reached(options.max_evictions_per_node, self._by_node[node])
+            or _is_reached(options.max_evictions_per_node, self._by_node[pod.pod.spec.node_name])
             or _is_reached(options.max_evictions_per_namespace, self._by_namespace[pod.namespace])
-        ):
-            return False
+        )
+
+    def take(self, pod: PodView) -> None:
+        """Count an eviction."""
         self.taken.add(pod.uid)
-        self._by_node[node] += 1
+        self._by_node[pod.pod.spec.node_name] += 1
         self._by_namespace[pod.namespace] += 1
-        return True
+
+    def give_back(self, pod: PodView) -> None:
+        """Stop counting an eviction that was refused."""
+        self.taken.remove(pod.uid)
+        self._by_node[pod.pod.spec.node_name] -= 1
+        self._by_namespace[pod.namespace] -= 1
 
 
 def _is_reached(limit: int | None, number: int) -> bool:
