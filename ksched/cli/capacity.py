@@ -135,7 +135,7 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     files = {f"{name}.csv": to_csv(table) for name, table in (tables | {"capacity": plan.curve}).items()}
     policy, answer = next(iter(plan.answers.items()))
     if answer.drain_steps:
-        files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added))
+        files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added), answer.first_moves)
     with writing(folder):
         folder.mkdir(parents=True, exist_ok=True)
         (folder / _SCRIPT).unlink(missing_ok=True)  # that of an earlier plan must not be run

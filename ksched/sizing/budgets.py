@@ -23,13 +23,14 @@ class Budgets:
 
     Attributes:
         refusals: By uid, why a pod cannot be evicted at all.
+        allowed: By budget, the evictions that it allows.
+        charged: By uid, the budget that a pod's eviction uses.
     """
 
     def __init__(self, objects: Iterable[KubeObject], pods: Sequence[PodView], placed: set[str]) -> None:
         self.refusals: dict[str, str] = {}
-        self._allowed: dict[str, int] = {}
-        self._charged: dict[str, str] = {}
-        """By uid, the budget that a pod's eviction uses."""
+        self.allowed: dict[str, int] = {}
+        self.charged: dict[str, str] = {}
         self._covering: dict[str, str] = {}
         by_label = defaultdict[tuple[str, ...], list[PodView]](list)
         budgets = [obj for obj in objects if isinstance(obj, PodDisruptionBudget)]
@@ -48,25 +49,25 @@ class Budgets:
         healthy = sum(map(is_ready, running))
         desired = desired_healthy(budget, len(selected))
         allowed = budget.status.disruptions_allowed
-        self._allowed[budget.key] = healthy - desired if allowed is None else allowed
+        self.allowed[budget.key] = healthy - desired if allowed is None else allowed
         frees_unready = budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow" or healthy >= desired > 0
         for pod in running:
             other = self._covering.setdefault(pod.uid, budget.key)
             if other != budget.key:
                 self.refusals[pod.uid] = f"the disruption budgets {other} and {budget.key}, which overlap"
             elif is_ready(pod) or not frees_unready:
-                self._charged[pod.uid] = budget.key
-                if self._allowed[budget.key] < 1:
+                self.charged[pod.uid] = budget.key
+                if self.allowed[budget.key] < 1:
                     self.refusals[pod.uid] = f"the disruption budget {budget.key}, which allows no eviction"
 
     def evictable(self, pods: Iterable[str], unreplaced: Iterable[str]) -> set[str]:
         """Select the pods that may be evicted together while those of ``unreplaced`` are missing. All are uids."""
-        used = Counter(self._charged[uid] for uid in unreplaced if uid in self._charged)
+        used = Counter(self.charged[uid] for uid in unreplaced if uid in self.charged)
         selected = set()
         for uid in pods:
-            if budget := self._charged.get(uid):
+            if budget := self.charged.get(uid):
                 used[budget] += 1
-            if budget is None or used[budget] <= self._allowed[budget]:
+            if budget is None or used[budget] <= self.allowed[budget]:
                 selected.add(uid)
         return selected
 

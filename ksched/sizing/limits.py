@@ -72,6 +72,8 @@ def named(names: Sequence[str], most: int = 3) -> str:
 def obstacle(pending: Sequence[Pending]) -> str:
     """Describe what keeps the first of some replicas from a node."""
     first = pending[0]
+    if first.at_risk:
+        return f"other pods could take every place of {first.replica.workload}"
     own = [one for one in first.rejections if one.plugin not in _OTHER_POOLS] or list(first.rejections)
     most = max((one.nodes for one in own), default=0)
     # A filter only sees the nodes that earlier ones have passed, so a late one matters however few it rejects.

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
+
+import numpy as np
 
 from ksched.framework import Framework, TieBreak
 from ksched.framework.cache import node_table
@@ -21,7 +24,9 @@ from ksched.objects.resources import PODS
 from ksched.objects.wellknown import DEFAULT_SCHEDULER, UNREACHABLE_TAINT
 from ksched.sizing.claims import ClaimLedger
 from ksched.sizing.cluster import Replica, SizedCluster
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodSelector, PodView
+from ksched.tables.affinity_terms import terms_of
+from ksched.tables.arrays import IntArray
 from ksched.traces.nodes import CORDON_TAINT
 
 _UNREACHABLE = Taint(key=UNREACHABLE_TAINT, effect=NO_SCHEDULE)
@@ -36,6 +41,8 @@ class Pending(NamedTuple):
     loss: str | None = None
     blocked_drain: bool = False
     """Whether its budget refused further evictions while it had no node."""
+    at_risk: bool = False
+    """Whether it found a node in this trial, but might not with another tie-break or order of evictions."""
 
 
 def needs_queue(profiles: Sequence[Profile]) -> str | None:
@@ -47,9 +54,9 @@ def needs_queue(profiles: Sequence[Profile]) -> str | None:
 class Packing:
     """The placement of some replicas on some nodes. It equals that of a replay in mode snapshot, without preemption.
 
-    Settled replicas stay where they are. In a drain, the other nodes are cordoned, and then emptied and deleted one
-    by one. ``pending`` are the replicas that found no node. A pod that names none of the ``profiles`` gets the
-    default one.
+    Settled replicas stay where they are. In a drain, the other nodes are cordoned, the pods of ``waves`` move, and the
+    nodes are emptied and deleted one by one. ``pending`` are the replicas that found no node. A pod that names none of
+    the ``profiles`` gets the default one. With ``settled_only``, there are no other nodes and nothing is scheduled.
     """
 
     def __init__(
@@ -60,18 +67,21 @@ class Packing:
         replicas: Sequence[Replica],
         seed: int,
         tie_break: TieBreak = TieBreak.RANDOM,
+        *,
+        waves: Sequence[Sequence[Replica]] = (),
+        settled_only: bool = False,
     ) -> None:
         self._cluster, self._nodes = cluster, nodes
         self._copy = active_copy() or PrivateCopy()
-        self._table = table = node_table(profiles[0].features)
-        leaving = cluster.removal_order(nodes) if cluster.drain else []
-        for node in (*nodes, *map(_cordoned, leaving)):
+        self.table = table = node_table(profiles[0].features)
+        leaving = cluster.removal_order(nodes) if cluster.drain and not settled_only else []
+        for node in (*nodes, *map(cordoned, leaving)):
             table.add_node(node)
             for pod in cluster.daemon_pods[node.name]:
                 table.add_pod(pod, node.name)
         for namespace in (obj for obj in cluster.objects if isinstance(obj, Namespace)):
             table.namespaces.put(namespace.name, {**namespace.metadata.labels, NAMESPACE_NAME_LABEL: namespace.name})
-        objects = Listers(obj for obj in cluster.objects if not isinstance(obj, Namespace))
+        self.objects = objects = Listers(obj for obj in cluster.objects if not isinstance(obj, Namespace))
         self._frameworks: dict[str, Framework] = {}
         order = None
         for profile in profiles:
@@ -91,18 +101,31 @@ class Packing:
             if replica.pod.uid in cluster.settled and replica.node in table.index:
                 table.add_pod(replica.pod, replica.node)
                 self._claims.hold(replica.claims)
+        self.pending: list[Pending] = []
+        if settled_only:
+            return
         self.pending = self._place([replica for replica in replicas if table.node_of(replica.pod.uid) is None])
         if leaving:
-            stranded = [pending for node in leaving for pending in self._drain(node.name)]
+            stranded = [pending for wave in waves for pending in self._move([replica.pod.uid for replica in wave])]
+            stranded += [pending for node in leaving for pending in self._drain(node.name)]
             self.pending = stranded + self._place([pending.replica for pending in self.pending])
 
     def _framework_of(self, pod: PodView) -> Framework:
         return self._frameworks.get(pod.scheduler_name, self._default)
 
     def _drain(self, node: str) -> list[Pending]:
-        """Evict a node's replicas within their budgets, place the replacements, and delete the node."""
-        table = self._table
-        left = [placed.pod.uid for placed in table.pods_on(node) if placed.pod.uid in self._replicas]
+        """Move a node's replicas, and delete it."""
+        table = self.table
+        pending = self._move([placed.pod.uid for placed in table.pods_on(node) if placed.pod.uid in self._replicas])
+        for placed in table.pods_on(node):
+            table.remove_pod(placed.pod.uid)
+        table.remove_node(node)
+        if any(one.blocked_drain for one in pending):
+            return pending
+        return self._place([one.replica for one in pending])
+
+    def _move(self, left: Sequence[str]) -> list[Pending]:
+        """Evict the replicas with these uids within their budgets, and place the replacements."""
         pending: list[Pending] = []
         while evictable := self._cluster.budgets.evictable(left, (one.replica.pod.uid for one in pending)):
             evicted = [self._evict(uid) for uid in left if uid in evictable]
@@ -111,23 +134,47 @@ class Packing:
         # A real drain would hang here if any are left. The trial goes on, to see how much else is missing.
         for uid in left:
             self._evict(uid)
-        for placed in table.pods_on(node):
-            table.remove_pod(placed.pod.uid)
-        table.remove_node(node)
-        if left:
-            return [one._replace(blocked_drain=True) for one in pending]
-        return self._place([one.replica for one in pending])
+        return [one._replace(blocked_drain=bool(left)) for one in pending]
 
     def _evict(self, uid: str) -> Replica:
         """Remove a replica from its node, and return its replacement."""
         replica = self._replicas[uid]
-        self._table.remove_pod(uid)
+        self.table.remove_pod(uid)
         self._claims.release(replica.pod)
         return replica.replaced()
 
     def placement(self) -> dict[str, str]:
         """Return the node of each pod that has one, including those of DaemonSets, by "namespace/name"."""
-        return {placed.pod.key: node for node, placed in self._table.pods()}
+        return {placed.pod.key: node for node, placed in self.table.pods()}
+
+    @ignoring_division_by_zero
+    def feasible_rows(self, pod: PodView) -> IntArray:
+        """Return the rows of the nodes that pass the filters of a pod's profile."""
+        with self._copy.resumed():
+            framework = self._framework_of(pod)
+            evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+            outcome = evaluation.pre_filter()
+            if outcome.status is not None:
+                return np.zeros(0, dtype=np.intp)
+            rows = evaluation.filter().feasible_rows()
+        if outcome.node_names is None:
+            return rows
+        return rows[np.isin(NodeView(self.table).names[rows], list(outcome.node_names))]
+
+    def anchors(self) -> set[str]:
+        """Name nodes whose pods others have to be near: one for each pod affinity, and those of shared claims."""
+        nodes = NodeView(self.table)
+        replicas = self._replicas.values()
+        anchors = set()
+        for term in {term for replica in replicas for term in terms_of(replica.replaced().pod).required}:
+            namespaces = term.selected_namespaces(self.table.namespaces)
+            counts = nodes.pods_matching(PodSelector([term.matcher], namespaces, terminating=True))
+            if counts.any():
+                anchors.add(str(nodes.names[counts.argmax()]))
+        users = Counter(claim.key for replica in replicas for claim in replica.claims)
+        return anchors | {
+            one.node for one in replicas if one.node and any(users[claim.key] > 1 for claim in one.claims)
+        }
 
     @ignoring_division_by_zero
     def _place(self, replicas: Sequence[Replica]) -> list[Pending]:
@@ -149,7 +196,7 @@ class Packing:
             if decision.node is None:
                 return Pending(replica, decision.rejections)
             if (status := framework.reserve(cycle, pod, decision.node)) is None:
-                self._table.add_pod(pod, decision.node, cycle.devices)
+                self.table.add_pod(pod, decision.node, cycle.devices)
                 self._reserved[pod.uid] = cycle
                 self._claims.commit(cycle, pod, decision.node)
                 return None
@@ -169,7 +216,7 @@ class Packing:
 
     def _without(self, nodes: Sequence[Node], *, are_deleted: bool) -> list[Pending]:
         """Move the replicas of some nodes elsewhere, and restore everything."""
-        table = self._table
+        table = self.table
         held = [(node.name, placed) for node in nodes for placed in table.pods_on(node.name)]
         displaced = [
             self._replicas[placed.pod.uid].replaced() for _, placed in held if placed.pod.uid in self._replicas
@@ -210,7 +257,7 @@ def tolerates_cordon(replica: Replica) -> bool:
     return find_untolerated([_UNSCHEDULABLE], replica.replaced().pod.tolerations, (NO_SCHEDULE,)) is None
 
 
-def _cordoned(node: Node) -> Node:
+def cordoned(node: Node) -> Node:
     """Return a node as it is during its drain. It takes no pod, not even one that tolerates the cordon."""
     closed = _closed(node, _UNSCHEDULABLE)
     return closed.replaced(spec=closed.spec.replaced(unschedulable=True))

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ksched.features.consolidation.reasons import Reason
 from ksched.objects import Node
-from ksched.sizing.cluster import IMMOVABLE, SizedCluster
+from ksched.sizing.cluster import IMMOVABLE, Replica, SizedCluster
 from ksched.sizing.limits import obstacle
 from ksched.sizing.packing import Pending
 from ksched.sizing.pool_search import NoSize, Pack, PoolSearch, PoolSizes
@@ -38,7 +38,7 @@ class PoolPlanner:
         self,
         cluster: SizedCluster,
         pack: Pack,
-        rehearse: Callable[[Sequence[Node]], list[Setback]],
+        rehearse: Callable[[Sequence[Node], Sequence[Sequence[Replica]]], list[Setback]],
         seeds: Sequence[int],
         survive: str | None,
         progress: Callable[[str], object],
@@ -62,7 +62,7 @@ class PoolPlanner:
         if cluster.drain:
             running = [replica for replica in cluster.replicas if replica.node is not None]
             today = self._pack(list(cluster.present.values()), running, self._seeds[0])
-            self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")}
+            self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")} | today.anchors()
         plan = self._plan()
         residents = self._residents_of_grown_groups(plan.sized)
         if self._survive or residents <= cluster.settled:
@@ -106,7 +106,7 @@ class PoolPlanner:
         if not (cluster.drain and cluster.removal_order(sized.nodes)):
             return {}
         self._progress(f"{len(sized.nodes):,} nodes: draining the others in the cluster model")
-        setbacks = self._rehearse(sized.nodes)
+        setbacks = self._rehearse(sized.nodes, sized.waves)
         # Where capacity was short, the next search must not just remove another node instead.
         short = {setback.node for setback in setbacks if setback.lacks_capacity}
         for number, pool in enumerate(cluster.pools):
@@ -137,7 +137,8 @@ class PoolPlanner:
             cluster.settled |= siblings
             return True
         for pending in running:
-            text = f"pod {pending.replica.pod.key}, which would find no node ({obstacle([pending])})"
+            verb = "might" if pending.at_risk else "would"
+            text = f"pod {pending.replica.pod.key}, which {verb} find no node ({obstacle([pending])})"
             cluster.reasons.setdefault(pending.replica.node or "", Reason(IMMOVABLE, text))
             cluster.settled.add(pending.replica.pod.uid)
         return bool(running)

@@ -12,6 +12,7 @@ from ksched.common.encoding import printable
 from ksched.common.nouns import count
 from ksched.features.consolidation.reasons import Reason, explain_reasons
 from ksched.objects import Node
+from ksched.sizing.drain_script import Move
 from ksched.sizing.limits import named
 from ksched.sizing.result import Answer, Capacity
 
@@ -45,6 +46,8 @@ class PoolAnswer(Answer):
         added: The pool of each node that has to be added.
         afresh: If pods were left in place to avoid new nodes, the size that scheduling them all afresh takes.
         drain_steps: For a drain, the nodes to remove in their order, each with its flags for ``kubectl drain``.
+        first_moves: The groups of pods that have to move before that, one after the other, since others could take
+            their places. Each has its ``pods`` by "namespace/name", and the ``owners`` to wait for.
     """
 
     pools: Mapping[str, PoolSize] = field(default_factory=dict)
@@ -58,6 +61,7 @@ class PoolAnswer(Answer):
     added: Mapping[str, str] = field(default_factory=dict, repr=False)
     afresh: int | None = None
     drain_steps: Mapping[str, tuple[str, ...]] = field(default_factory=dict, repr=False)
+    first_moves: tuple[Move, ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True, repr=False)
@@ -173,6 +177,8 @@ class PoolCapacity(Capacity):
             )
         if emptied := [name for name, pool in answer.pools.items() if not pool.needed]:
             yield f"The plan empties {named(emptied)}. If work that is not running now needs a pool, use --keep POOL."
+        if first := [pod for move in answer.first_moves for pod in move.pods]:
+            yield f"The drain first moves {named(first)}, whose places other pods could take."
         yield from explain_reasons(answer.reasons, "--release")
 
     @property

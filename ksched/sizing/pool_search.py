@@ -3,7 +3,7 @@
 Pools that share no replica form separate groups, which are searched in the same trials. A search starts at the lower
 bound, grows by what the pending replicas request, and bisects. The answer must hold for every seed. Since
 it also depends on the order in which pods arrive, it is then checked in other orders. A drain must hold in those
-too, because its evictions race.
+too, and have an order of evictions that is safe under any tie-break.
 """
 
 from __future__ import annotations
@@ -11,23 +11,29 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Container, Generator, Iterable, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from ksched.common import limits
 from ksched.objects import Node
 from ksched.objects.resources import CPU, MEMORY
 from ksched.sizing.cluster import Replica, SizedCluster, Sizes
+from ksched.sizing.drain_order import DrainOrder, drain_order
 from ksched.sizing.limits import Bound, lower_bound, obstacle
+from ksched.sizing.movers import Movers
 from ksched.sizing.packing import Packing, Pending
 from ksched.sizing.plan_checks import balanced_over_zones, with_new_nodes_balanced, without_empty_nodes
 
-Pack = Callable[[Sequence[Node], Sequence[Replica], int], Packing]
-"""Places replicas on nodes, with a seed for ties."""
 Group = tuple[int, ...]
 OTHER_ORDERS = (-1, -2)
 """Trials, in place of seeds, in which the workloads arrive in a random order."""
 _Walk = Generator[None, list[Pending], None]
 """Sets the sizes of a group for the next trial, and is sent the group's pending replicas."""
+
+
+class Pack(Protocol):
+    """Places replicas on nodes, with a seed for ties. The options are those of :class:`Packing`."""
+
+    def __call__(self, nodes: Sequence[Node], replicas: Sequence[Replica], seed: int, **options: Any) -> Packing: ...
 
 
 class PoolSizes(NamedTuple):
@@ -44,6 +50,8 @@ class PoolSizes(NamedTuple):
     groups: list[Group]
     trials: dict[Sizes, int]
     """The number of pending replicas at each size that was tried."""
+    waves: list[list[Replica]]
+    """The pods that a drain has to move first, in turn."""
 
 
 class NoSize(Exception):
@@ -88,6 +96,7 @@ class PoolSearch:
         self._trials: dict[Sizes, int] = {}
         self._results: dict[tuple[frozenset[str], int], list[Pending]] = {}
         self._placements: dict[frozenset[str], dict[str, str]] = {}
+        self._orders: dict[frozenset[str], DrainOrder] = {}
         self._failed: dict[tuple[Group, Sizes], list[Pending]] = {}
         self._unlucky = seeds[0]
         """The seed that failed last, which is tried first."""
@@ -172,8 +181,12 @@ class PoolSearch:
         names = self._names(sizes)
         if (names, seed) not in self._results:
             replicas = self._cluster.shuffled(self._replicas, -seed) if seed in OTHER_ORDERS else self._replicas
-            packing = self._pack(self._cluster.nodes(sizes), replicas, abs(seed))
+            order = self._drain_order(sizes)
+            packing = self._pack(self._cluster.nodes(sizes), replicas, abs(seed), waves=order.waves)
             pending = list(packing.pending)
+            failing = {self._group(one) for one in pending}
+            at_risk = (Pending(replica, (), at_risk=True) for replica in order.at_risk)
+            pending += [one for one in at_risk if self._group(one) not in failing]
             if seed == self._seeds[0] and not pending:
                 self._placements[names] = packing.placement()
             if self._survive is not None:
@@ -193,6 +206,17 @@ class PoolSearch:
                 if any(not one.replica.pod.info.pod_affinity or len(own) == len(pending) for one in own):
                     self._failed[group, tuple(sizes[number] for number in group)] = _worst(own)
         return self._results[names, seed]
+
+    def _drain_order(self, sizes: Sizes) -> DrainOrder:
+        """Look for an order of evictions that is safe under any tie-break."""
+        cluster = self._cluster
+        names = self._names(sizes)
+        if not cluster.drain or all(replica.node is None or replica.node in names for replica in self._replicas):
+            return DrainOrder([], [])
+        if names not in self._orders:
+            packing = self._pack(cluster.nodes(sizes), self._replicas, self._seeds[0], settled_only=True)
+            self._orders[names] = drain_order(Movers(cluster, packing, self._replicas), cluster.budgets)
+        return self._orders[names]
 
     def _names(self, sizes: Sequence[int]) -> frozenset[str]:
         return frozenset(node.name for node in self._cluster.nodes(tuple(sizes)))
@@ -274,8 +298,9 @@ class PoolSearch:
             sizes = []
         placement = self._placements[self._names(answer)]
         nodes = self._cluster.nodes(answer)
+        waves = self._drain_order(answer).waves
         return PoolSizes(
-            answer, bounds, total, found, placement, tuple(sizes) or None, nodes, self._groups, self._trials
+            answer, bounds, total, found, placement, tuple(sizes) or None, nodes, self._groups, self._trials, waves
         )
 
     def _check(self, sizes: list[int], limits: list[str]) -> list[str]:

@@ -74,7 +74,7 @@ def _with_default_name(configuration: SchedulerConfiguration) -> SchedulerConfig
 
 
 class Rehearsal:
-    """One drain of all nodes of a ``cluster`` but the ``kept`` ones."""
+    """One drain of all nodes of a ``cluster`` but the ``kept`` ones. The pods of ``waves`` move first."""
 
     def __init__(
         self,
@@ -83,8 +83,10 @@ class Rehearsal:
         kept: Sequence[Node],
         seed: int,
         tie_break: TieBreak,
+        waves: Sequence[Sequence[Replica]] = (),
     ) -> None:
         self._replicas = {replica.pod.key: replica for replica in cluster.replicas}
+        self._waves = waves
         self._leaving = [node.name for node in cluster.removal_order(kept)]
         # Such a node leaves only if the user has released its rule, and so accepts what happens to that workload.
         released = {reason.pod for node, reason in cluster.replacements.reasons if node in self._leaving}
@@ -112,12 +114,12 @@ class Rehearsal:
             controller(self._context)
 
     def run(self) -> list[Setback]:
-        """Drain and delete each node in turn. Return what went wrong."""
+        """Move the waves, and then drain and delete each node in turn. Return what went wrong."""
         self._advance()
         # What pending pods do to others before the first eviction is not the plan's doing.
         wanted = self._running() & Counter(replica.workload for replica in self._replicas.values() if replica.node)
         self._stopped_for.clear()
-        setbacks = []
+        setbacks = [setback for wave in self._waves for setback in self._move(wave)]
         for node in self._leaving:
             if refused := self._drain(node):
                 cause = f"pod {refused[0].metadata.annotations[REPLICA]}, whose disruption budget would block the drain"
@@ -132,19 +134,38 @@ class Rehearsal:
 
     # -- the script -----------------------------------------------------------------------------------------
 
+    def _move(self, wave: Sequence[Replica]) -> list[Setback]:
+        """Evict some replicas, and wait until they have nodes again. Return the one on which that hangs, if it does."""
+        evicted = [self._pods[replica.pod.key] for replica in wave if replica.pod.key in self._pods]
+        for pod in evicted:
+            self._draining = pod.spec.node_name or self._draining
+            if self._evict([pod]):
+                cause = f"pod {pod.metadata.annotations[REPLICA]}, whose disruption budget would block the drain"
+                return [Setback(self._draining, cause, lacks_capacity=False)]
+        for replica in wave:
+            while not (replica.pod.key in self._pods and self._pods[replica.pod.key].spec.node_name):
+                if not self._may_change():
+                    cause = f"pod {replica.pod.key}, for whose replacement the drain would wait in vain"
+                    return [Setback(replica.node or "", cause, lacks_capacity=False)]
+                self._advance()
+        return []
+
+    def _evict(self, pods: list[Pod]) -> list[Pod]:
+        """Evict pods until they are gone. Return those on which that hangs."""
+        self._last_change = self._model.kernel.now
+        while pods and self._may_change():
+            for pod in pods:
+                self._model.client.evict(pod.namespace, pod.name, uid=pod.metadata.uid)
+            self._advance()
+            pods = [pod for pod in pods if self._is_present(pod)]
+        return pods
+
     def _drain(self, node: str) -> list[Pod]:
         """Evict a node's replicas and delete it. Return the pods on which that hangs, if it does."""
         client = self._model.client
         self._draining = node
-        self._last_change = self._model.kernel.now
-        left = [pod for pod in self._pods_on(node) if REPLICA in pod.metadata.annotations]
-        while left:
-            if not self._may_change():
-                return left
-            for pod in left:
-                client.evict(pod.namespace, pod.name, uid=pod.metadata.uid)
-            self._advance()
-            left = [pod for pod in left if self._is_present(pod)]
+        if refused := self._evict([pod for pod in self._pods_on(node) if REPLICA in pod.metadata.annotations]):
+            return refused
         # The pods of DaemonSets end with the node, and so do those that have come back in spite of its cordon.
         remaining = self._pods_on(node)
         client.delete(Node, None, node)

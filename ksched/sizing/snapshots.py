@@ -8,11 +8,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
+from typing import Any
 
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
-from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT
+from ksched.features.consolidation.reasons import JOB_FAILURE, NO_REPLACEMENT, SHARED_VOLUME
 from ksched.framework import TieBreak
 from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import PrivateCopy
@@ -28,7 +29,7 @@ from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import rare_collections
 from ksched.sizing.budgets import is_ready
 from ksched.sizing.cluster import Replica, SizedCluster
-from ksched.sizing.drain_script import drain_flags
+from ksched.sizing.drain_script import drain_flags, first_moves
 from ksched.sizing.limits import named, obstacle
 from ksched.sizing.packing import Packing, needs_queue, tolerates_cordon, uncached
 from ksched.sizing.platforms import PLATFORM_LABELS
@@ -143,16 +144,16 @@ def _planner(
 ) -> PoolPlanner:
     tie_break = TieBreak(spec.config["cluster"]["scheduler"]["tie_break"])
 
-    def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int) -> Packing:
+    def pack(nodes: Sequence[Node], replicas: Sequence[Replica], seed: int, **options: Any) -> Packing:
         with PrivateCopy().active() as copy:
-            return Packing(cluster, profiles_of(spec, copy), nodes, replicas, seed, tie_break)
+            return Packing(cluster, profiles_of(spec, copy), nodes, replicas, seed, tie_break, **options)
 
-    def rehearse(nodes: Sequence[Node]) -> list[Setback]:
+    def rehearse(nodes: Sequence[Node], waves: Sequence[Sequence[Replica]]) -> list[Setback]:
         assert spec.scheduler is not None
         with PrivateCopy().active():
             configuration = spec.scheduler.load()
             configuration = replace(configuration, profiles=tuple(map(uncached, configuration.profiles)))
-            return Rehearsal(cluster, configuration, nodes, seeds[0], tie_break).run()
+            return Rehearsal(cluster, configuration, nodes, seeds[0], tie_break, waves).run()
 
     def show(text: str) -> None:
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
@@ -175,6 +176,7 @@ def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
         added={node.name: cluster.pool_of[node.name] for node in sized.nodes if node.name not in cluster.present},
         afresh=plan.afresh,
         drain_steps=_drain_steps(cluster, sized.nodes),
+        first_moves=first_moves(sized.waves, cluster.replicas, sized.placement),
         placement=sized.placement,
         unplaceable={one.replica.pod.key: obstacle([one]) for one in plan.unplaceable},
         unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in plan.unsaved},
@@ -204,6 +206,7 @@ def _warnings(cluster: SizedCluster, survive: str | None) -> Iterator[str]:
             f"nodeSelector for {label}: {named(sorted(workloads))}"
         )
     lost = [reason.text for _, reason in cluster.replacements.reasons if reason.rule in (NO_REPLACEMENT, JOB_FAILURE)]
+    lost += [reason.text for reason in cluster.reasons.values() if reason.rule == SHARED_VOLUME]
     if survive and lost:
         more = f" (and {len(lost) - 1} more)" if len(lost) > 1 else ""
         yield f"at any size, some pods may not survive the loss of their node: {lost[0]}{more}"

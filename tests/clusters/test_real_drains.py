@@ -129,6 +129,16 @@ def device_claims(cluster):
     cluster.deploy("llm", 6, 500, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "llm"}])
 
 
+def constrained_pods_first(cluster):
+    """Only one new node has room for db, and the pods of web could go there too."""
+    old = cluster.pool("old", 1)
+    cluster.deploy("db", 2, 1500, nodeSelector={ZONE: "a"})
+    cluster.deploy("web", 2, 400)
+    cluster.pool("new", 2, "ab")
+    cluster.plane.request("PATCH", f"{NODES}/{old[0]}", {"spec": {"unschedulable": True}}, MERGE)
+    cluster.deploy("cache", 2, 400, **apart("cache"))
+
+
 def changed_templates(seed, cluster):
     dump = Dump()
     cluster.pool("apps", 8)
@@ -143,6 +153,7 @@ def changed_templates(seed, cluster):
 @pytest.mark.parametrize(
     ("build", "most"),
     [
+        (constrained_pods_first, 2),
         (services_in_zones, 6),
         (pool_migration, 2),
         (protected_pods, 2),
@@ -162,6 +173,8 @@ def test_kubectl_carries_out_the_plan(tmp_path, build, most):
         print(command("capacity", tmp_path / "cluster.json", "--drain", "--release", "scratch-data", "-o", tmp_path))
         kept = {row["node"] for row in read_rows(tmp_path / "nodes.csv") if row["action"] == "keep"}
         assert len(kept) <= most
+        if build is constrained_pods_first:
+            assert "retry placed default ReplicaSet/db" in (tmp_path / "drain.sh").read_text(encoding="utf-8")
 
         environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "KUBECONFIG": str(plane.kubeconfig)}
         with subprocess.Popen(["sh", tmp_path / "drain.sh"], env=environment) as script:

@@ -10,6 +10,7 @@ CONTROL_PLANE = "control-plane"
 VIRTUAL = "virtual"
 SYSTEM_POOL = "system-pool"
 LOCAL_VOLUME = "local-volume"
+SHARED_VOLUME = "shared-volume"
 PROTECTED = "protected"
 UNMANAGED = "unmanaged-pod"
 SCRATCH_DATA = "scratch-data"
@@ -23,6 +24,7 @@ RULES = (
     VIRTUAL,
     SYSTEM_POOL,
     LOCAL_VOLUME,
+    SHARED_VOLUME,
     PROTECTED,
     UNMANAGED,
     SCRATCH_DATA,

@@ -17,6 +17,7 @@ from ksched.features.consolidation.reasons import (
     PROTECTED,
     RULES,
     SCRATCH_DATA,
+    SHARED_VOLUME,
     SYSTEM_POOL,
     UNEXPLAINED,
     UNMANAGED,
@@ -26,6 +27,7 @@ from ksched.features.consolidation.reasons import (
 )
 from ksched.features.consolidation.replacements import replacements_of
 from ksched.objects import Node, PersistentVolume, Pod, allocatable_amounts, pod_requests
+from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.selectors import node_selector_matches
@@ -52,6 +54,7 @@ from ksched.traces.pools import is_cordoned, lasting_taints, pool_label
 from ksched.traces.trace import Trace
 
 _WIDE_DOMAINS = ("/zone", "/region")
+_MANY_NODES = frozenset(["ReadWriteMany", "ReadOnlyMany"])
 
 
 class StayRules:
@@ -105,7 +108,8 @@ class StayRules:
         self._reasons: dict[str, list[Reason]] = {}
         self.rejected: set[str] = set()
         sources = self._of_nodes(), self._of_volumes(), self._of_pods(), self._of_dropped_fields()
-        for name, reason in chain(*sources, replacements_of(trace).reasons):
+        shared = self._of_shared_volumes([pod for _, pod in pods])
+        for name, reason in chain(*sources, shared, replacements_of(trace).reasons):
             if reason.rule == UNEXPLAINED and reason.pod:
                 self.rejected.add(reason.pod)
             if name in self._nodes and self._applies(name, reason):
@@ -206,6 +210,24 @@ class StayRules:
                     if (pod.namespace, source.claim_name) in unanchored:
                         yield name, unanchored[pod.namespace, source.claim_name]._replace(pod=pod.key)
 
+    def _of_shared_volumes(self, pods: Sequence[Pod]) -> Iterator[tuple[str, Reason]]:
+        """Keep pods whose common volume attaches to one node at a time. The scheduler does not keep them together."""
+        users = Counter(key for pod in pods for key in _claim_keys(pod))
+        objects = list(recorded_objects(self._trace))
+        modes_of = {obj.name: obj.spec.access_modes for obj in objects if isinstance(obj, PersistentVolume)}
+        exclusive = set()
+        for claim in objects:
+            if isinstance(claim, PersistentVolumeClaim) and users[claim.key] > 1:
+                # As in the attach-detach controller, the volume's modes decide.
+                modes = modes_of.get(claim.spec.volume_name or "") or claim.spec.access_modes
+                if _MANY_NODES.isdisjoint(modes):
+                    exclusive.add(claim.key)
+        for name, own in self._pods.items():
+            for pod in own:
+                for key in sorted(exclusive.intersection(_claim_keys(pod))):
+                    text = f"the ReadWriteOnce claim {key}, which {users[key]:,} pods share"
+                    yield name, Reason(SHARED_VOLUME, text, pod.key)
+
     def _nodes_with_data(
         self, volume: PersistentVolume, holders: Mapping[tuple[str, str | None], set[str]]
     ) -> list[str]:
@@ -254,6 +276,11 @@ class StayRules:
                 yield name, Reason(UNMODELLED, text)
             if name in constraints:
                 yield from ((name, Reason(UNMODELLED, constraints[name], pod.key)) for pod in pods)
+
+
+def _claim_keys(pod: Pod) -> set[str]:
+    sources = filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes))
+    return {f"{pod.namespace}/{source.claim_name}" for source in sources}
 
 
 def _protections(pod: Pod) -> Iterator[Reason]:
