@@ -9,18 +9,19 @@ from ksched.common import nouns
 from ksched.common.terminal import Console, print_table
 from ksched.traces.build import US_PER_S
 from ksched.traces.load import requests
-from ksched.traces.trace import Trace, column, valid
+from ksched.traces.trace import Array, Trace, column, valid
 
 FIRST_JOBS = 3
 _DURATIONS = ((2 * 86400, 86400, "days"), (2 * 3600, 3600, "h"), (120, 60, "min"), (0, 1, "s"))
 _SIZES = ((2**40, "TiB"), (2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"), (1, "bytes"))
 _HOURS = {"cpu": (1000, "core-hours"), "memory": (2**30, "GiB-hours"), "gpu": (1000, "GPU-hours")}
+_HOURS["disk"] = (2**30, "GiB-hours of disk")
 
 
 def print_summary(trace: Trace) -> None:
     """Print the first jobs of the source, with requests summed over their pods, and then the totals."""
     console = Console(highlight=False)
-    header = ("first jobs", "submitted", "run time", "pods", "cores", "memory", "GPUs")
+    header = ("first jobs", "submitted", "run time", "pods", "cores", "memory", "GPUs", *["disk"] * _has_disk(trace))
     rows = np.argsort(column(trace.workloads, "workload_id"))[:FIRST_JOBS]
     print_table(console, header, [_job(trace, int(row)) for row in rows])
     console.print(_totals(trace), soft_wrap=True)
@@ -31,17 +32,30 @@ def _job(trace: Trace, row: int) -> list[str]:
     own = np.flatnonzero(column(trace.pods, "workload_id") == job["workload_id"])
     pods = trace.pods.take(own)
     once = np.unique(column(pods, "index"), return_index=True)[1]  # of several attempts
-    asked = {name: float(values[own[once]].sum()) for name, values in requests(trace).items()}
-    size, unit = next((step for step in _SIZES if asked["memory"] >= step[0]), _SIZES[-1])
-    return [
+    asked = {name: float(values[own[once]].sum()) for name, values in _requests(trace).items()}
+    cells = [
         job["name"] or f"row {job['workload_id'] + 1}",
         _time(trace, job["t_submit"]),
         _duration(column(pods, "run_us").max()) if valid(pods, "run_us").any() else "unknown",
         f"{job['n_pods']:,}",
         _number(asked["cpu"] / 1000) if valid(pods, "cpu_milli").any() else "-",
-        f"{_number(asked['memory'] / size)} {unit}" if valid(pods, "memory_b").any() else "-",
+        _size(asked["memory"]) if valid(pods, "memory_b").any() else "-",
         _number(asked["gpu"] / 1000),
     ]
+    return [*cells, _size(asked["disk"])] if _has_disk(trace) else cells
+
+
+def _has_disk(trace: Trace) -> bool:
+    return bool(column(trace.pods, "disk_b").any())
+
+
+def _requests(trace: Trace) -> dict[str, Array]:
+    return requests(trace) | {"disk": column(trace.pods, "disk_b")}
+
+
+def _size(amount: float) -> str:
+    size, unit = next((step for step in _SIZES if amount >= step[0]), _SIZES[-1])
+    return f"{_number(amount / size)} {unit}"
 
 
 def _totals(trace: Trace) -> str:
@@ -54,7 +68,7 @@ def _totals(trace: Trace) -> str:
         return f"{jobs}; no run times"
     hours = [
         f"{_number(float((values * (run / 3600 / US_PER_S)).sum()) / _HOURS[name][0])} {_HOURS[name][1]}"
-        for name, values in requests(trace).items()
+        for name, values in _requests(trace).items()
         if values.any()
     ]
     unknown = [f"without {nouns.count(int((~known).sum()), 'pod', ',')} of unknown run time"] * (not known.all())

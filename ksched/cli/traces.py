@@ -407,6 +407,7 @@ def info(trace: TraceName, data: RawData = None) -> None:
     """Show a trace's provenance, size, time span, capacity and demand."""
     from ksched.traces import load_trace
     from ksched.traces.load import RESOURCES, capacities, requests
+    from ksched.traces.trace import column
 
     loaded = load_trace(trace, data=data)
     manifest = loaded.manifest
@@ -430,6 +431,9 @@ def info(trace: TraceName, data: RawData = None) -> None:
         scale, unit = {"cpu": (1000, "cores"), "memory": (1 << 30, "GiB"), "gpu": (1000, "GPUs")}[resource]
         have, asked = capacity[resource] / scale, float(demand[resource].sum()) / scale
         rows[resource] = f"capacity {have:,.0f} {unit}, total requests {asked:,.0f}"
+    if disk := column(loaded.pods, "disk_b").sum(dtype=float):
+        of_nodes = column(loaded.nodes, "disk_b").astype(float) @ column(loaded.nodes, "count")
+        rows["disk"] = f"capacity {of_nodes / 2**30:,.0f} GiB, total requests {disk / 2**30:,.0f}"
     for name, value in rows.items():
         if value is not None:
             table.add_row(name, str(value))

@@ -232,6 +232,14 @@ def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str
     return keys
 
 
+def refuse_values_as_header(names: Iterable[str], where: str, example: str = "") -> None:
+    """Raise InputError if some name of a column is a number or a size. For tables that are of no use as they are."""
+    names = list(names)
+    if any(re.search(r"(^|\s)\d[\d.,]*[a-zA-Z]{0,3}($|\s)", name) for name in names):
+        hint = "add a first line that names the columns" + (f", such as {example}" if example else "")
+        raise InputError(f"has no header: its first line holds values ({', '.join(names):.80})", where=where, hint=hint)
+
+
 def _stripped(cells: pa.Array) -> pa.Array:
     cells = pc.utf8_trim(cells, " \t\r\n\xa0\0")
     return cells if pc.all(pc.string_is_ascii(cells)).as_py() else pc.utf8_normalize(cells, "NFC")

@@ -35,6 +35,7 @@ from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
 from ksched.runs.recording.request_rate import RequestRate
@@ -168,6 +169,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     output = simulation.output(timing, close=True)
     output = replace(output, notes=(*output.notes, *simulation.copy.changes()))
+    warnings += tuple(slot_warnings(output.tables["pods"], output.tables["nodes"]))
     return replace(output, warnings=(*watch.warnings(output.tables["nodes"].num_rows), *warnings))
 
 

@@ -155,6 +155,7 @@ def shapes(trace: Trace) -> dict[Shape, int]:
             gpu.count if gpu else 0,
             gpu.milli if gpu else 0,
             tuple(sorted(set(allowed_models(info.spec)))),
+            info.requests.get("ephemeral-storage", 0),
         )
         found[shape] += pod.count
     return dict(found)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from ksched.traces.kubernetes.recorded import pods_per_row
-from ksched.traces.nodes import cluster_nodes, there_at_start
+from ksched.traces.nodes import cluster_nodes, there_at_start, whole_millicores
 from ksched.traces.times import daemon_rows, open_ended
 from ksched.traces.trace import Array, Trace, column, valid
 
@@ -79,7 +79,7 @@ def requests(trace: Trace) -> dict[str, Array]:
     """Return the requests per row of ``pods``, int64[n], in the units of :func:`capacities`."""
     pods = trace.pods
     return {
-        "cpu": np.ceil(column(pods, "cpu_milli")).astype(np.int64),
+        "cpu": whole_millicores(column(pods, "cpu_milli")),
         "memory": column(pods, "memory_b"),
         "gpu": column(pods, "gpu_count").astype(np.int64) * column(pods, "gpu_milli"),
     }

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
+import numpy.typing as npt
 
 from ksched.errors import InputError
 from ksched.objects import KubeObject, Node
@@ -190,6 +191,13 @@ def names_gpus(trace: Trace) -> bool:
     return bool(valid(trace.pods, "containers")[column(trace.pods, "gpu_count") > 0].all())
 
 
+def whole_millicores(millicores: npt.ArrayLike) -> Array:
+    """Round CPU down to the whole millicores of Kubernetes, so that 24 shares of 1/24 fit, but not down to nothing."""
+    amounts = np.asarray(millicores, dtype=np.float64)
+    # 1.001 cores are 1000.9999999999999 millicores.
+    return np.asarray(np.maximum(np.floor(amounts + 1e-6), amounts > 0), dtype=np.int64)
+
+
 def valid_label(text: str) -> str:
     """Convert text to a label value: ``Tesla T4`` becomes ``Tesla-T4``."""
     return label_text("-".join(text.split()))
@@ -226,7 +234,7 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
     labels.update({label: str(row[field]) for field, label in NODE_LABELS.items() if row[field] is not None})
     if not recorded:
         labels = with_well_known_labels(labels, "")
-    amounts = {"cpu": f"{math.floor(row['cpu_milli'])}m"}
+    amounts = {"cpu": f"{whole_millicores(row['cpu_milli'])}m"}
     if row["memory_b"] is not None:
         amounts["memory"] = str(row["memory_b"])
     if row["disk_b"] is not None:

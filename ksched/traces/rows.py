@@ -12,7 +12,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import TextTable, column_key, read_text
+from ksched.common.csv_files import TextTable, column_key, read_text, refuse_values_as_header
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
 
@@ -280,6 +280,7 @@ def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = ()
 def file_rows(path: Path, table: TextTable) -> Rows:
     """Wrap the text of a file, which must have rows."""
     if not len(table.lines):
+        refuse_values_as_header(table.names.values(), str(path))
         raise InputError("has no rows", where=str(path))
     left_out = {"blank line": table.blank_lines} if table.blank_lines else {}
     return Rows(str(path), table.columns, table.names, table.lines, table.separator, SourceFile.of(path), left_out)

@@ -21,7 +21,7 @@ from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import MAX_US
 from ksched.traces.gpu_claims import GPU_CLAIM, gpu_template
-from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes, names_gpus
+from ksched.traces.nodes import DEFAULT_MAX_PODS, cluster_nodes, names_gpus, whole_millicores
 from ksched.traces.schema import ConstraintOp
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
@@ -225,9 +225,9 @@ def _gpu_template(pod: Mapping[str, Any]) -> ResourceClaimTemplate:
 def _resources(pod: Mapping[str, Any]) -> dict[str, dict[str, str]]:
     requests, limits = {}, {}
     if pod["cpu_milli"] is not None:
-        requests["cpu"] = f"{math.ceil(pod['cpu_milli'])}m"
+        requests["cpu"] = f"{whole_millicores(pod['cpu_milli'])}m"
     if pod["cpu_limit"] is not None:
-        limits["cpu"] = f"{math.ceil(pod['cpu_limit'])}m"
+        limits["cpu"] = f"{whole_millicores(pod['cpu_limit'])}m"
     for name, request, limit in (("memory", "memory_b", "memory_limit"), ("ephemeral-storage", "disk_b", None)):
         if pod[request] is not None:
             requests[name] = str(pod[request])

@@ -114,6 +114,7 @@ recorded:
         share of the cluster's capacity]
       stranded_gpu: [number, "Capacity that is free on nodes where the trace's expected pod does not fit: GPU.", share
         of the cluster's capacity]
+      stranded_disk: [number, "Likewise for disk; null unless pods request it.", share of the cluster's capacity]
 
   events:
     row: "One row per Kubernetes event, in order of first occurrence. With `replay: {decisions: none}` it has no rows."

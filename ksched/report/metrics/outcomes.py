@@ -241,12 +241,15 @@ def _of_states(name: str, statistic: str) -> Metric:
     def function(run: RunTables) -> Mapping[str, float]:
         if not len(run.samples):
             return {}
-        return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in run.resources}
+        has_disk = f"{column}_disk" in run.samples and run.samples[f"{column}_disk"].notna().any()
+        resources = (*run.resources, "disk") if has_disk else run.resources
+        return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in resources}
 
     meaning = f"{when} {meaning}."
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
-    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=_RESOURCES)
+    parts = (*_RESOURCES, "disk") if name == "stranded" else _RESOURCES
+    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=parts)
 
 
 @metric("idle_final", title="Idle capacity, final", unit="%", better="lower", parts=_RESOURCES)

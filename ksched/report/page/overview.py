@@ -175,7 +175,8 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
             level = empty_fragmentation([comparison.tables(run) for run in runs], column.part)
             if level >= 0.5:
                 notes.append(
-                    f"The empty cluster of {workload} has {level:.0f}% {RESOURCE_NAMES[column.part]} fragmentation, "
+                    f"The empty cluster of {workload} has {level:.0f}% "
+                    f"{RESOURCE_NAMES.get(column.part, column.part)} fragmentation, "
                     "because some pods never fit some nodes."
                 )
     return list(dict.fromkeys(notes))

@@ -66,6 +66,7 @@ class SampleLog:
             for i, resource in enumerate(RESOURCES):
                 values = [getattr(state, measure)[i] for state in states]
                 columns[f"{measure}_{resource}"] = pa.array(values, pa.float64())
+        columns["stranded_disk"] = pa.array([state.stranded_disk for state in states], pa.float64())
         return pa.table(columns)
 
 

@@ -7,13 +7,14 @@ recomputed only for nodes whose pods changed since the last sample.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from operator import itemgetter
 from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from ksched.framework.decide.columns import Watermark
-from ksched.objects import CPU, MEMORY
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY
 from ksched.tables import NODE, USAGE, WHOLE, NodeTable
 
 Ints = npt.NDArray[np.int64]
@@ -25,18 +26,22 @@ MAX_SHAPES = 1000
 """A trace with more distinct request shapes is represented by its most frequent ones."""
 
 _SHARE, _WASTE = range(2)
+_DISK, _DEVICES = 2, -1
+"""The sampler's rows are cpu, memory, disk if any pod requests it, and devices."""
+_without_disk = itemgetter(0, 1, _DEVICES)
 _BATCH = 40_000
 """Samples times nodes for which the measures are computed at once."""
 
 
 class Shape(NamedTuple):
-    """A pod's requests: cpu in millicores, memory in bytes, GPUs as devices x milli of each, models allowed."""
+    """A pod's requests: millicores, bytes of memory, GPUs as devices x milli of each, models allowed, bytes of disk."""
 
     cpu_milli: int
     memory_b: int
     gpu_count: int = 0
     gpu_milli: int = 0
     models: tuple[str, ...] = ()
+    disk_b: int = 0
 
 
 class ClusterState(NamedTuple):
@@ -44,12 +49,14 @@ class ClusterState(NamedTuple):
 
     ``capacity`` of all nodes in millicores, bytes and milli-GPU; the other fields are fractions of it, each 0..1
     (imbalance: standard deviation over nodes). An empty cluster, or one without a resource, has zeros.
+    ``stranded_disk`` is None unless pods request disk.
     """
 
     capacity: tuple[int, ...]
     allocated: tuple[float, ...]
     imbalance: tuple[float, ...]
     stranded: tuple[float, ...]
+    stranded_disk: float | None = None
 
 
 class _Delta(NamedTuple):
@@ -57,7 +64,7 @@ class _Delta(NamedTuple):
 
     rows: npt.NDArray[np.intp]
     requested: Ints
-    """Cpu and memory int64[2, rows]."""
+    """int64[resources other than devices, rows]"""
     devices_free: Ints
     """int64[slots, rows]"""
 
@@ -73,6 +80,10 @@ class StateSampler:
         self._table = table
         # Most frequent first; equal counts in the shapes' own order, so that the cut does not depend on the input's.
         common = sorted(shapes.items(), key=lambda item: (-item[1], item[0]))[:MAX_SHAPES]
+        self._has_disk = any(shape.disk_b for shape in shapes)
+        rows = table.resource_rows((CPU, MEMORY, EPHEMERAL_STORAGE) if self._has_disk else (CPU, MEMORY))
+        assert rows is not None  # every table has these
+        self._resources = rows
         self._shapes = _ShapeColumns([shape for shape, _ in common], table)
         # Counts are whole numbers: BLAS adds them exactly, in any order.
         self._counts: Floats = np.array([count for _, count in common], dtype=np.float64)
@@ -82,7 +93,7 @@ class StateSampler:
         self._states: list[ClusterState] = []
         self._repeats: list[int] = []
         """The number of consecutive samples that found each state."""
-        self._nodes = _Nodes(table)
+        self._nodes = _Nodes(table, self._resources)
 
     def sample(self) -> None:
         """Take a sample now."""
@@ -94,9 +105,9 @@ class StateSampler:
         self._repeats.append(1)
         if rows is None or changes.moved & NODE:
             self._compute_states()
-            self._nodes = _Nodes(table)
+            self._nodes = _Nodes(table, self._resources)
             rows = np.arange(table.n, dtype=np.intp)
-        rows, requested = np.asarray(rows, dtype=np.intp), table.requested[_cpu_and_memory(table)]
+        rows, requested = np.asarray(rows, dtype=np.intp), table.requested[self._resources]
         self._deltas.append(_Delta(rows, requested.take(rows, axis=1), table.devices.free.take(rows, axis=1)))
         if len(self._deltas) * table.n >= _BATCH:
             self._compute_states()
@@ -126,7 +137,9 @@ class StateSampler:
         wastes = measures_then[:, _WASTE].sum(axis=2).tolist()
         sums = zip(used_then.sum(axis=2).tolist(), imbalances, wastes, strict=True)
         for taken, imbalance, wasted in sums:
-            self._states.append(ClusterState(totals, _shares(taken, totals), imbalance, _shares(wasted, totals)))
+            stranded = _shares(wasted, totals)
+            measured = map(_without_disk, (totals, _shares(taken, totals), imbalance, stranded))
+            self._states.append(ClusterState._make((*measured, stranded[_DISK] if self._has_disk else None)))
 
     def _measure_rows(self, deltas: list[_Delta]) -> tuple[Ints, Floats]:
         """Measure the changed rows of consecutive samples.
@@ -137,13 +150,14 @@ class StateSampler:
         capacity, models = self._nodes.amounts[:, rows], self._nodes.models[rows]
         devices_free = np.concatenate([sample.devices_free for sample in deltas], axis=1)
         free = capacity.copy()
-        free[:GPU] -= np.concatenate([sample.requested for sample in deltas], axis=1)
-        free[GPU] = np.maximum(devices_free, 0).sum(axis=0)
+        free[:_DEVICES] -= np.concatenate([sample.requested for sample in deltas], axis=1)
+        free[_DEVICES] = np.maximum(devices_free, 0).sum(axis=0)
         unfit = np.empty(len(rows))
         # Process in blocks to bound the size of the nodes-by-shapes matrix.
         for start in range(0, len(rows), 256):
             block = slice(start, start + 256)
-            unfit[block] = self._shapes.unfit(free[:GPU, block], devices_free[:, block], models[block]) @ self._counts
+            lacking = self._shapes.unfit(free[:_DEVICES, block], devices_free[:, block], models[block])
+            unfit[block] = lacking @ self._counts
         used = capacity - free
         # An overcommitted node strands nothing.
         return used, np.stack([used / np.maximum(capacity, 1), np.maximum(free, 0) * (unfit / self._pods)])
@@ -156,9 +170,9 @@ class _Nodes:
     nodes], the used share and the stranded capacity (_SHARE, _WASTE).
     """
 
-    def __init__(self, table: NodeTable) -> None:
+    def __init__(self, table: NodeTable, resources: npt.NDArray[np.intp] | slice) -> None:
         devices, n = table.devices, table.n
-        self.amounts: Ints = np.vstack([table.allocatable[_cpu_and_memory(table)], devices.count * WHOLE])[:, :n]
+        self.amounts: Ints = np.vstack([table.allocatable[resources], devices.count * WHOLE])[:, :n]
         self.models = devices.model_ids[:n].copy()
         self.capacities = [_Capacity.of(amounts) for amounts in self.amounts]
         self.used: Ints = np.zeros(self.amounts.shape, dtype=np.int64)
@@ -187,12 +201,6 @@ class _Capacity(NamedTuple):
         return _deviations(shares if len(self.nodes) == shares.shape[1] else shares.take(self.nodes, axis=1))
 
 
-def _cpu_and_memory(table: NodeTable) -> npt.NDArray[np.intp] | slice:
-    rows = table.resource_rows((CPU, MEMORY))
-    assert rows is not None  # every table has both
-    return rows
-
-
 def _shares(amounts: Sequence[float], totals: Sequence[int]) -> tuple[float, ...]:
     return tuple([amount / total if total else 0.0 for amount, total in zip(amounts, totals, strict=True)])
 
@@ -211,7 +219,8 @@ class _ShapeColumns:
 
     def __init__(self, shapes: list[Shape], table: NodeTable) -> None:
         self._devices = table.devices
-        self._cpu_and_memory = np.array([(s.cpu_milli, s.memory_b) for s in shapes], dtype=np.int64).reshape(-1, 2).T
+        amounts = [(s.cpu_milli, s.memory_b, s.disk_b) for s in shapes]
+        self._amounts = np.array(amounts, dtype=np.int64).reshape(-1, 3).T
         demands = sorted({(s.gpu_count, s.gpu_milli, s.models) for s in shapes})
         order = {demand: i for i, demand in enumerate(demands)}
         self._demand_of = np.array([order[s.gpu_count, s.gpu_milli, s.models] for s in shapes], dtype=np.intp)
@@ -223,10 +232,11 @@ class _ShapeColumns:
     def unfit(self, free: Ints, devices_free: Ints, models: npt.NDArray[np.int32]) -> Floats:
         """Return 1 where a shape does not fit on a node, else 0, float64[rows, shapes].
 
-        By row: free cpu and memory int64[2, rows], free milli of each device int64[slots, rows], model of devices.
+        By row: free cpu, memory and perhaps disk int64[2 or 3, rows], free milli of each device int64[slots, rows],
+        model of devices.
         """
-        lacking = free[:, :, None] < self._cpu_and_memory[:, None, :]
-        unfit: npt.NDArray[np.bool_] = lacking[0] | lacking[1]
+        lacking = free[:, :, None] < self._amounts[: len(free), None, :]
+        unfit: npt.NDArray[np.bool_] = np.logical_or.reduce(lacking)
         unfit |= self._devices_unfit(devices_free, models).take(self._demand_of, axis=1)
         return unfit.astype(np.float64)
 

@@ -22,6 +22,7 @@ from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.traces.formats.raw_files import file_format, fixed_files, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.load import concurrency
+from ksched.traces.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
 COLUMNS = {
@@ -88,6 +89,7 @@ def _nodes(rows: pa.Table, role: str) -> dict[str, Any]:
         for name, size in shape.items()
         if size
     ]
+    filled.append(concurrency(begin, end, np.ones(len(begin))).peak / DEFAULT_MAX_PODS)
     sizes = {RDMA if name == "rdma" else name: size for name, size in shape.items()}
     return {"name": role.lower(), "partition": role, "count": int(np.ceil(max(filled) / FULL)), **sizes}
 

@@ -2,7 +2,7 @@
 
 - A request is a share of each machine type that the VM may run on. Shares of different types are not comparable, so
   ``FILE-TYPE`` selects one type and its VMs. Network and hard disk shares are not read.
-- The number of machines is unknown. The proposed ones suffice 90% of the time.
+- The number of machines is unknown. The proposed ones suffice 90% of the time in which VMs arrive.
 - Times are in days, negative before the trace. Ends after 90 days are unknown.
 - Low-priority VMs may have been evicted, so their run time is what they received.
 """
@@ -21,7 +21,8 @@ from ksched.errors import InputError
 from ksched.traces.formats import found_files
 from ksched.traces.formats.raw_files import file_format, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.jobs.node_list import level
+from ksched.traces.jobs.node_list import nodes_needed
+from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.trace import Trace
 
 DAY = 86_400
@@ -64,24 +65,26 @@ def _read(path: Path, variant: str) -> Trace:
             "submit": start * DAY,
             "run": (end - start) * DAY,
             "cpu": vms["core"] * CORES,
-            "memory": vms["memory"] * MEMORY,
-            "disk": vms["ssd"].fillna(0) * DISK,
+            "memory": np.floor(vms["memory"] * MEMORY),
+            "disk": np.floor(vms["ssd"].fillna(0) * DISK),
             "tenant": vms["tenant"],
             "priority": 1 - vms["priority"],
             "preemptible": vms["priority"].map({0: "no", 1: "yes"}),
         }
     )
     run = np.maximum(jobs["run"].to_numpy(), 0)
-    need = max(level(jobs["submit"].to_numpy(), run, vms[name].fillna(0).to_numpy()) for name in ("core", "memory"))
+    shares = [vms[name].to_numpy(dtype=float) for name in ("core", "memory", "ssd")]
+    count = nodes_needed(jobs["submit"].to_numpy(), run, shares)
     nodes = pd.DataFrame(
-        {"name": [f"machine{machine}"], "count": [int(np.ceil(need))], "cpu": CORES, "memory": MEMORY, "disk": DISK}
+        {"name": [f"machine{machine}"], "count": [count], "cpu": CORES, "memory": MEMORY, "disk": DISK}
     )
+    nodes["max_pods"] = VM_SLOTS
     manifest = {
         "source": f"Azure trace for packing 2020, machines of type {machine}",
         "licence": "CC BY 4.0",
         "citation": "Hadary et al., Protean: VM Allocation Service at Scale, OSDI 2020",
         "drops": {"VMs that may not run on this type of machine": total - len(vms)},
-        "changes": changes | {f"number of machines: {nodes['count'][0]:,}, none is given": 1},
+        "changes": changes | {f"number of machines: {count:,}, none is given": 1},
         "cpu_unit": "normalised",
         "cpu_scale": CORES * 1000.0,
         "mem_unit": "normalised",

@@ -2,7 +2,7 @@
 
 - V2 has buckets of cores and memory. ``>24`` cores and ``>64`` GiB are read as 30 and 70, as in the authors' notebook.
 - A creation at 0 precedes the trace, and a deletion from 2,591,700 s on follows it.
-- There are no hosts, so nodes are proposed.
+- There are no hosts, so they are proposed. Only their CPU and memory limit the VMs on them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import pandas as pd
 
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
-from ksched.traces.formats.raw_files import file_format, named_files, provenance
+from ksched.traces.formats.raw_files import file_format, named_files, proposed_hosts, provenance
 from ksched.traces.jobs import from_jobs
 from ksched.traces.trace import Trace
 
@@ -50,14 +50,15 @@ def _read(path: Path, variant: str) -> Trace:
             "app": vms["deploymentid"],
         }
     )
+    hosts, proposal = proposed_hosts(jobs, "GiB")
     manifest = {
         "source": "Azure VM trace",
         "licence": "CC BY 4.0",
         "citation": "Cortez et al., Resource Central, SOSP 2017",
-        "changes": changes,
+        "changes": changes | {proposal: 1},
         **provenance(__name__, path),
     }
-    return from_jobs(jobs, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)
+    return from_jobs(jobs, hosts, name=variant, units={"memory": "GiB"}, drop_faulty=True, manifest=manifest)
 
 
 def _sizes(texts: pd.Series[Any], name: str, path: Path) -> pd.Series[Any]:

@@ -16,9 +16,9 @@ import pyarrow.parquet as pq
 
 from ksched.errors import InputError
 from ksched.traces.formats import found_files
-from ksched.traces.formats.raw_files import file_format, provenance
+from ksched.traces.formats.raw_files import file_format, proposed_hosts, provenance
 from ksched.traces.jobs import from_jobs
-from ksched.traces.jobs.node_list import level
+from ksched.traces.jobs.node_list import nodes_needed
 from ksched.traces.trace import Trace
 
 COLUMNS = ("id", "submission_time", "duration", "cpu_count", "mem_capacity")
@@ -56,12 +56,15 @@ def _read(path: Path, variant: str) -> Trace:
     )
     if "deadline" in tasks:
         jobs["deadline"] = tasks["deadline"] / 1000
-    nodes, changes = None, {f"memory is taken for {unit}": len(tasks)}
+    changes = {f"memory is taken for {unit}": len(tasks)}
     if (tasks["cpu_count"] == tasks["cpu_count"].iloc[0]).all() and len(tasks) > 1:
-        busy = level(jobs["submit"].to_numpy(), jobs["run"].to_numpy(), np.ones(len(jobs)))
-        nodes = pd.DataFrame({"name": ["node"], "count": [int(np.ceil(busy))], "cpu": [jobs["cpu"][0]]})
-        nodes["memory"] = jobs["memory"].max()
-        changes[f"nodes: {nodes['count'][0]:,} of the one size that all tasks have, none are given"] = 1
+        count = nodes_needed(jobs["submit"].to_numpy(), jobs["run"].to_numpy(), [np.ones(len(jobs))])
+        size = {"cpu": [jobs["cpu"][0]], f"memory_{unit}": [jobs["memory"].max()]}
+        nodes = pa.table({"name": ["node"], "count": [count], **size})
+        changes[f"nodes: {count:,} of the one size that all tasks have, none are given"] = 1
+    else:
+        nodes, proposal = proposed_hosts(jobs, unit)
+        changes[proposal] = 1
     manifest = {
         "source": f"OpenDC workload {variant}",
         "licence": "MIT; cite the source",
@@ -69,9 +72,7 @@ def _read(path: Path, variant: str) -> Trace:
         "changes": changes,
         **provenance(__name__, path),
     }
-    units = {"memory": unit}
-    return from_jobs(jobs, nodes, name=variant, units=units, node_units=units if nodes is not None else None,
-                     drop_faulty=True, manifest=manifest)  # fmt: skip
+    return from_jobs(jobs, nodes, name=variant, units={"memory": unit}, drop_faulty=True, manifest=manifest)
 
 
 FORMAT = file_format(

@@ -10,13 +10,17 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
+import pyarrow as pa
 
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
+from ksched.traces.jobs.node_list import proposed_nodes
 from ksched.traces.jobs.table_files import rows_of
+from ksched.traces.jobs.usual_columns import UNITS
+from ksched.traces.nodes import VM_SLOTS
 from ksched.traces.rows import Rows
-from ksched.traces.schema import Quality, SourceFile
+from ksched.traces.schema import PROPOSED_NODES, Quality, SourceFile
 from ksched.traces.trace import Array, Trace, column, with_column
 
 Variants = Callable[[Path], Mapping[str, Path]]
@@ -112,6 +116,22 @@ def beside(path: Path, *names: str) -> Path:
     archives = [archive.name for name in names for archive in path.parent.glob(f"{name.split('.')[0]}*.tar*")]
     hint = f"unpack it: tar xf {archives[0]}" if archives else "it belongs to the same data set; download it too"
     raise InputError(f"there is no {names[0]} beside {path.name}", where=str(path.parent), hint=hint)
+
+
+def proposed_hosts(jobs: pd.DataFrame, memory_unit: str) -> tuple[pa.Table, str]:
+    """Propose hosts without a limit of pods for virtual machines; also return the entry for ``Manifest.changes``.
+
+    ``jobs`` has the columns submit and run in seconds, cpu in cores, and memory.
+    """
+    usable = jobs[["submit", "run", "cpu", "memory"]].astype(float).dropna(subset="submit").fillna(0).clip(lower=0)
+    asked = {
+        "cpu": usable["cpu"].to_numpy() * 1000,
+        "memory": usable["memory"].to_numpy() * UNITS["memory"][memory_unit.casefold()],
+        "gpu": np.zeros(len(usable)),
+    }
+    times = usable["submit"].to_numpy(), usable["run"].to_numpy()
+    hosts, summary = proposed_nodes(*times, asked, pa.array([], pa.utf8()), slots=VM_SLOTS)
+    return hosts, f"{PROPOSED_NODES} {summary}"
 
 
 def spread(jobs: pd.DataFrame, amounts: pd.Series[Any], resource: str, per_node: int) -> pd.DataFrame:

@@ -21,6 +21,7 @@ from ksched.common.csv_files import read_numbers
 from ksched.errors import InputError
 from ksched.traces.formats.raw_files import file_format, located, named_files, spread
 from ksched.traces.jobs import from_jobs
+from ksched.traces.nodes import DEFAULT_MAX_PODS
 from ksched.traces.trace import Trace
 
 FIELDS = (
@@ -59,6 +60,8 @@ def _read(path: Path, variant: str) -> Trace:
         nodes = _shapes(*divmod(size, int(together)), int(together))
     else:
         nodes = _nodes(size, _count(header, "maxnodes"), changes)
+    if nodes["cpu"].max() > DEFAULT_MAX_PODS:  # each processor can run a job
+        nodes["max_pods"] = nodes["cpu"]
     begin = _count(header, "unixstarttime")
     if frame["submit"].min() < begin / 2:
         frame = frame.assign(submit=frame["submit"] + begin)

@@ -15,16 +15,18 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.cells import Clock, amounts
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, states_unit
 from ksched.traces.rows import Array, Rows, matches
 from ksched.traces.schema import WARNING
 
 _PARTS = "(instance|inst|replica|worker|pod|node|host|task|executor|container|machine|server|vm|rank|trainer)"
 _COUNT = "(num|number|count|cnt|qty|alloc(ated)?|req(uested)?)"
+_SIZES = ("memory", "disk")
 _TIMES = ("submit", "start", "end")
 _WORDS = {
     "cpu": r"cpu|core|proc(essor)?s|(num|(?<![a-z])n)_?proc$|slots|threads",
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
+    "disk": r"disk|ssd|hdd|nvme|storage|ephemeral|scratch",
     "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
     "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
     "pods": rf"({_COUNT}|#|(?<![a-z])(n|nr|nb|no))[_.]*(of_?)?{_PARTS}(s|(?![a-z]))|{_PARTS}s?_?{_COUNT}|"
@@ -50,6 +52,8 @@ _NOT_A_TIME = (
 _EXCLUDED = {
     "cpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|gpu|threads_?per_?core",
     "memory": f"{_USAGE}|{_NOT_AN_AMOUNT}|gpu",
+    "disk": f"{_USAGE}|{_NOT_AN_AMOUNT}|read|writ|iops|(?<![a-z])(io|in|out|bw)(?![a-z])|i/o|rate|throughput|"
+    "latency|free|avail|count|num|class|tier",
     "gpu": f"{_USAGE}|{_NOT_AN_AMOUNT}|mem|cpu",
     "run": r"cpu|gpu|core|node|limit|req|estim|predict|expect|max|avg|mean|wait|queue|pend|suspend|total|turnaround",
     "pods": f"{_USAGE}|{_NOT_AN_AMOUNT}|(?<![a-z])(per|min)|per_?{_PARTS}|fail|free|idle|avail|cluster|[cg]pu|core|mem",
@@ -61,6 +65,8 @@ _MOST_OFFERED = 3
 _MOST_PER_JOB = {"cpu": 4096, "gpu": 512}
 """The largest median that a column of cores or GPUs is believed to have."""
 _FEWEST_ALIKE = 10
+_HUGE_NODE = 1_000_000
+"""In millicores: what one core becomes if its 1000 millicores are read as cores."""
 _MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
 
 
@@ -127,7 +133,7 @@ def _is_time(rows: Rows, name: str, key: str, first_time: Taken | None) -> bool:
 
 def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
     """Return the unit that a candidate needs, "" if it needs none, and None if its values do not suit the meaning."""
-    taken = Taken(_MEANINGS[name], rows.names[key], "mib" if name == "memory" else None)
+    taken = Taken(_MEANINGS[name], rows.names[key], "mib" if name in _SIZES else None)
     try:
         values = amounts(replace(rows, notes={}), taken)[0] / (1000 if name == "cpu" else 1)
     except InputError:
@@ -135,13 +141,17 @@ def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
     if (values < -1).any() or not len(values := values[values > 0]):
         return None
     if name not in _MOST_PER_JOB:
-        return "" if name == "memory" or np.median(values) < 1e8 else None
+        if name == "disk" and (values == 2**20).all():  # a flag
+            return None
+        return "" if name in _SIZES or np.median(values) < 1e8 else None
     is_round = np.isclose(values * 20, np.round(values * 20))
     if is_round.mean() < 0.5 and not re.search(_REQUESTED, key):  # measured, not asked for
         return None
     unit = _scaled_unit(name, values)
-    if re.search(r"milli|percent|%", key):
-        return ""
+    if re.search(r"percent|%", key):
+        return "" if states_unit(_MEANINGS[name], key) else "%"
+    if "milli" in key:
+        return "" if name == "cpu" or states_unit(_MEANINGS[name], key) else "milli"
     return None if unit == "?" else unit
 
 
@@ -183,6 +193,24 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
             hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
             hint += "" if jobs.clock.dates else ", and likewise --unit submit="
             yield f"{WARNING}the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
+
+
+def millicore_doubts(jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]) -> Iterator[str]:
+    """Warn of a column read in cores that gives huge nodes. ``given`` are the options that named a unit.
+
+    ``node_cpu`` is None if the nodes are proposed, and ``largest`` is the largest node in millicores.
+    """
+    job_cpu = jobs.taken.get("cpu")
+    most_requested = float(np.nanmax(jobs.cpu, initial=0))
+    suspects = [(node_cpu, largest, "a node has")]
+    if node_cpu is None:
+        suspects.append((job_cpu, largest, "the proposed nodes have"))
+    elif most_requested > largest or largest >= _HUGE_NODE:
+        suspects.append((job_cpu, most_requested, "a pod requests"))
+    for taken, millicores, subject in suspects:
+        if taken and taken.unit == "cores" and taken.option not in given and millicores >= _HUGE_NODE:
+            text = f"{subject} {millicores / 1000:,.0f} cores; if the column {taken.column} is in millicores"
+            yield f"{WARNING}{text}, {taken.unit_hint('millicores')}"
 
 
 def _limit_is_usage(jobs: JobRows) -> Iterator[str]:

@@ -21,6 +21,7 @@ from ksched.errors import InputError
 from ksched.objects.resources import is_extended
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.disk_units import disk_unit
 from ksched.traces.jobs.slurm import is_tres, tres_gpus
 from ksched.traces.jobs.usual_columns import UNITS, Taken
 from ksched.traces.rows import Array, Rows, matches
@@ -65,11 +66,12 @@ _EXCEL_1970, _EXCEL_2000, _EXCEL_2050 = 25569, 36526, 54789
 _FORMAT_HINT = "give the format with time_format (--time-format), such as '%d/%m/%Y %H:%M'"
 
 
-def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, Taken]:
+def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | None = None) -> tuple[Array, Taken]:
     """Read a column in millicores, bytes, GPUs or seconds; NaN for an empty cell.
 
     A cell may have its own unit (``16Gi``, ``500m``, ``1-02:30:00``). ``cpu`` (millicores) is used to check a memory
-    unit that has to be inferred. Returns the values, and ``taken`` with the unit that was applied.
+    unit that has to be inferred, and ``memory`` (bytes) that of a disk. Returns the values, and ``taken`` with the unit
+    that was applied.
     """
     kind, column = taken.meaning.kind, taken.column
     cells = rows.columns[column_key(column)]
@@ -88,11 +90,24 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None) -> tuple[Array, 
         values, unit = _with_units(rows, taken), "the units of its cells"
     else:
         values = rows.numbers(column)
-        unit = taken.unit or _DEFAULT_UNIT.get(kind) or _memory_unit(rows, taken, values, cpu)
+        unit = taken.unit or _DEFAULT_UNIT.get(kind) or _memory_unit(rows, taken, values, cpu, memory)
         values = values * UNITS[kind][unit]
     if kind != "duration":
         rows.refuse(values > _MAX_AMOUNT, column, f"is implausibly large in {unit}", taken.unit_hint("UNIT"))
     return values, replace(taken, unit=unit)
+
+
+def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Taken, largest: float) -> Taken:
+    """Read bare disk requests in GiB if the nodes' bare sizes are, and all fit the ``largest`` (bytes) that way."""
+    for table, taken in ((rows, disk), (node_rows, node_disk)):
+        if taken.unit is not None or _has_units(table, taken.column, *_NO_VALUE):
+            return disk
+    most_of_nodes = np.nanmax(node_rows.numbers(node_disk.column), initial=0)
+    is_in_gib = largest > most_of_nodes * UNITS["memory"]["mib"]
+    if not is_in_gib or np.nanmax(rows.numbers(disk.column), initial=0) > most_of_nodes:
+        return disk
+    rows.note(disk.column, f"unit gib inferred from that of the nodes; {disk.unit_hint('UNIT')} if that is wrong")
+    return replace(disk, unit="gib")
 
 
 def per_unit(rows: Rows, taken: Taken, others: Mapping[str, Array]) -> Array:
@@ -145,13 +160,15 @@ def extended(rows: Rows, row: Array, more: Mapping[str, Array] | None = None) ->
     )
 
 
-def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None) -> str:
+def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None, memory: Array | None) -> str:
     """Infer the unit from the median of the nonzero values."""
     given = values > 0
     if not given.any():
         return "gib"
     median = float(np.median(values[given]))
     unit = "gib" if median < 1000 else "mib" if median < 4e6 else "bytes"
+    if taken.meaning.name == "disk":
+        unit = disk_unit(rows, taken, values[given], unit, memory)
     if cpu is not None and (both := given & (cpu > 0)).any():
         per_core = np.median(values[both] / np.ceil(cpu[both] / 1000)) * UNITS["memory"][unit]
         low, high = _PLAUSIBLE_PER_CORE

@@ -13,10 +13,11 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.advice import doubts, missing_submission, suggestions
+from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submission, suggestions
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
-from ksched.traces.jobs.cells import Clock, resource_columns
+from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
+from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.placement import has_preferences
@@ -31,7 +32,6 @@ from ksched.traces.schema import IGNORED_COLUMNS, PROPOSED_NODES, WARNING, Manif
 from ksched.traces.trace import Array, Trace, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
-_REQUESTS = ("cpu", "memory", "gpu")
 
 
 def from_jobs(
@@ -116,6 +116,9 @@ def from_jobs(
     listed, node_taken = (
         (None, {}) if nodes is None else read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
     )
+    largest = largest_node(listed.rows, node_taken) if listed and infer else {}
+    if listed and "disk" in largest and "disk" in taken:
+        taken["disk"] = with_unit_of_nodes(rows, taken["disk"], listed.rows, node_taken["disk"], largest["disk"])
     work = job_rows(
         rows,
         taken,
@@ -124,7 +127,7 @@ def from_jobs(
         totals=totals | table.totals if slurm or not totals else totals,
         tasks=tasks,
         chosen=table.columns,
-        largest=largest_node(listed.rows, node_taken) if listed and infer else {},
+        largest=largest,
         drop_faulty=drop_faulty,
     )
     taken = work.taken
@@ -140,8 +143,12 @@ def from_jobs(
         machines = node_table(node_rows, node_taken, clock, work.zero)
         notes = list(node_notes(listed, node_taken))
         if infer and "disk" not in node_taken:
-            work.changed(work.disk > 0, "disk requests: left out, the node table has no column for disk")
+            reason = "disk requests: left out, no column of the nodes is read as disk (--column nodes.disk=COLUMN)"
+            work.changed(work.disk > 0, reason)
             work.disk = np.full(len(work.disk), np.nan)
+    round_bytes(work, machines)
+    if (scale := cpu_scale(work, machines)) > 1:
+        machines = scale_cpu(work, machines, scale)
     fit = NodeFit(work, machines)
     fit.divide_unevenly()
     tables = {"nodes": machines, **tables_of(work, machines, preempt=preempt)}
@@ -149,7 +156,12 @@ def from_jobs(
     if table.consumed and {"run", "end"}.isdisjoint({*taken, *table.columns}):  # a known system gets no suggestions
         hint = SACCT_HINT if slurm else "export the run time or the end too, or give --column run=COLUMN"
         notes.append(f"{WARNING}jobs: no column has the run time or the end, so no job finishes; {hint}")
-    notes += doubts(work, table.units) if infer else ()
+    if infer:
+        notes += doubts(work, table.units)
+        given_units = {*table.units, *(f"nodes.{name}" for name in node_units or ())}
+        notes += millicore_doubts(
+            work, node_taken.get("cpu"), column(machines, "cpu_milli").max(initial=0), given_units
+        )
     sources = tuple(table.source for table in (rows, node_rows) if table is not None and table.source is not None)
     facts = {
         "name": name or (Path(rows.where).name.split(".")[0] if rows.source else "jobs"),
@@ -157,6 +169,7 @@ def from_jobs(
         "t_end_us": work.last,
         "epoch_unix_us": work.zero if work.clock.dates and work.zero > 0 else None,
         "tz": timezone,
+        **({"cpu_unit": "normalised", "cpu_scale": scale * 1000.0} if scale > 1 else {}),
         "columns": {column.option: str(column) for column in (*taken.values(), *node_taken.values())},
         "notes": (*notes, *contradictions(work, fit)),
         "unknown_values": work.unknown,
@@ -204,11 +217,11 @@ def column_notes(subject: str, table: InputTable, taken: Mapping[str, Taken]) ->
         yield f"{subject}{IGNORED_COLUMNS}{', '.join(rows.names[key] for key in ignored)}"
     if table.consumed:  # a known system, whose columns are all understood
         return
-    for name in (name for name in _REQUESTS if name in taken and name not in table.columns):
+    for name in (name for name in REQUESTS if name in taken and name not in table.columns):
         if rivals := rival_columns(rows, taken[name].meaning, ignored):
             option = f"--column {'nodes.' * (subject == 'nodes')}{name}"
             yield f"{WARNING}{subject}: {name} is read from {taken[name].column}; for the other, {option}={rivals[0]}"
-    wanted = list(_REQUESTS)
+    wanted = list(REQUESTS)
     if subject == "jobs":
         wanted += ["pods", *(["run"] if "end" not in taken else []), *(["start", "end"] if "run" not in taken else [])]
     lacking = (name for name in wanted if name not in {*taken, *table.columns})

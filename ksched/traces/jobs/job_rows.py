@@ -101,7 +101,9 @@ class JobRows:
         self.uneven: dict[int, dict[str, Array]] = {}
         """By row, the requests of each pod where they differ."""
         self.cpu = self._requests("cpu")
-        self.memory, self.disk, self.gpu = (self._requests(name) for name in REQUESTS[1:])
+        self.memory = self._requests("memory")
+        self.disk = self._requests("disk")
+        self.gpu = self._requests("gpu")
         self.cpu_used, self.memory_used = self._used("cpu"), self._used("memory")
         if clock.strict and "time_limit" in taken:
             run_unit = taken["run"].unit if "run" in taken else None
@@ -149,7 +151,8 @@ class JobRows:
             cpu = np.maximum(self.cpu, _NODE_MILLICORES * self.one_per_node) * (self.pods if name in self.totals else 1)
             if name in self.tasks.per_task:
                 cpu = self.cpu * self.pods / self.rows.numbers(self.tasks.column)
-        values, self.taken[name] = amounts(self.rows, self.taken[name], cpu)
+        memory = self.memory if name == "disk" else None
+        values, self.taken[name] = amounts(self.rows, self.taken[name], cpu, memory)
         self.refuse(values < 0, name, "is negative")
         if per is not None:
             values = values * factor * (self.pods if name in self.totals else 1)
@@ -178,7 +181,10 @@ class JobRows:
         self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "is not a valid number of GPUs", hint)
         limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)
-        milli = np.where(share, np.maximum(np.rint(wanted * 1000), 1), 1000 * (wanted > 0))
+        # Six shares of 1/6 fill a device, which the nearest thousandth would prevent.
+        copies = np.rint(1 / np.where(share, wanted, 1))
+        thousandths = np.where(np.isclose(copies * wanted, 1), 1000 // copies, np.rint(wanted * 1000))
+        milli = np.where(share, np.maximum(thousandths, 1), 1000 * (wanted > 0))
         return np.ceil(wanted).astype(np.int64), milli.astype(np.int64)
 
     def _gang_min(self) -> Array:

@@ -5,8 +5,9 @@ A job is divided unevenly where its nodes are unequal.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, NamedTuple
@@ -16,7 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.errors import InputError
 from ksched.objects.node_labels import PARTITION_LABEL
 from ksched.traces.build import masked, table_of
@@ -27,7 +28,7 @@ from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.jobs.table_files import Table, rows_of
 from ksched.traces.jobs.usual_columns import NODE_COLUMNS, Taken, assign, usual_names
 from ksched.traces.load import concurrency
-from ksched.traces.nodes import valid_label
+from ksched.traces.nodes import DEFAULT_MAX_PODS, valid_label
 from ksched.traces.rows import Array, Rows
 from ksched.traces.schema import NODES
 
@@ -35,7 +36,10 @@ GIB = 1 << 30
 CORES = (8, 16, 32, 64, 96, 128, 192, 256)
 GPUS = (1, 2, 4, 8, 16)
 FULL = 0.9
-"""The share of the time in which proposed nodes hold the whole demand."""
+"""The share of the time, while jobs arrive, in which proposed nodes hold the whole demand."""
+_LONGEST_PAUSE = 10
+"""How long jobs count as arriving after a submission, in multiples of the ninth decile of the gaps between them."""
+_SHARE_STEPS = 2**30
 TEXTS = ("gpu_model", "zone", "rack", "partition", "platform")
 
 
@@ -51,6 +55,8 @@ def read_nodes(
     if "realmemory" in rows and "memory" not in columns:
         table.units.setdefault("memory", "mib")
     taken = assign(table.rows, NODE_COLUMNS, table.columns, table.units)
+    if taken.keys().isdisjoint(("cpu", "memory")) and not columns:
+        refuse_values_as_header(rows.names.values(), rows.where, "name,cpu,mem_gb")
     if "name" in taken and rows.lines is not None:
         table.rows = table.rows.without_totals(taken["name"].column, ())
     if not len(table.rows):
@@ -91,7 +97,7 @@ def _amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, 
     for name in filter(taken.__contains__, ("gpu", "cpu", "memory", "disk", "gpu_memory")):
         factor = 1 / count if taken[name].is_total else per_unit(rows, taken[name], found)
         cpu = found["cpu"] / np.maximum(factor, 1e-9) if name == "memory" and strict and "cpu" in found else None
-        values, taken[name] = amounts(rows, taken[name], cpu)
+        values, taken[name] = amounts(rows, taken[name], cpu, found.get("memory"))
         found[name] = values / count if taken[name].is_total else values * factor
     return found
 
@@ -174,12 +180,17 @@ def _whole(rows: Rows, taken: Mapping[str, Taken], name: str, default: int) -> A
 
 
 def proposed_nodes(
-    start: Array, run: Array, asked: Mapping[str, Array], models: pa.Array, at_least: int = 1
+    start: Array,
+    run: Array,
+    asked: Mapping[str, Array],
+    models: pa.Array,
+    at_least: int = 1,
+    slots: int = DEFAULT_MAX_PODS,
 ) -> tuple[pa.Table, str]:
-    """Propose identical nodes that fit the largest pod, and the whole demand 90% of the time; also describe them.
+    """Propose identical nodes that fit the largest pod, and mostly the whole demand; also describe them.
 
     ``asked`` has each pod's cpu (millicores), memory (bytes) and gpu, and perhaps its disk (bytes) and extended
-    resources. The demand for all GPU models is pooled.
+    resources. The demand for all GPU models is pooled. A node takes ``slots`` pods.
     """
     most = {name: float(np.nanmax(values, initial=0.0)) for name, values in asked.items()}
     gpus = next((size for size in GPUS if size >= most["gpu"]), int(np.ceil(most["gpu"]))) if most["gpu"] else 0
@@ -194,8 +205,9 @@ def proposed_nodes(
         share = total[name] / total["cpu"] * shape["cpu"] if total["cpu"] else 0
         shape[name] = 2 ** np.ceil(np.log2(max(share, most[name], GIB if name == "disk" else 1)))
     others = {name: amount for name, amount in shape.items() if name not in (*RESOURCES, "disk")}
-    need = [level(start, run, np.nan_to_num(asked[name])) / shape[name] for name in shape if shape[name]]
-    count = max(int(np.ceil(max(need))), at_least)
+    for_requests = nodes_needed(start, run, [asked[name] / shape[name] for name in shape if shape[name]])
+    for_slots = nodes_needed(start, run, [np.full(len(start), 1 / slots)])
+    count = max(for_requests, for_slots, at_least)
     kinds = models.drop_null().unique().to_pylist()
     model = valid_label(kinds[0].split("|")[0]) if len(kinds) == 1 else None
     node = {"node_id": 0, "name": "node", "count": count, "cpu_milli": shape["cpu"], "memory_b": memory}
@@ -209,6 +221,10 @@ def proposed_nodes(
         summary += "".join(f", {amount:,.0f} {name}" for name, amount in others.items())
     if gpus:
         summary += f" and {nouns.count(gpus, 'GPU')}"
+    if slots != DEFAULT_MAX_PODS:
+        node["max_pods"] = slots
+    if for_slots > max(for_requests, at_least):
+        summary += f"; their {slots:,} pod slots each decide the number, and {for_requests:,} would hold the requests"
     return table_of(NODES, {name: [value] for name, value in node.items()}), summary
 
 
@@ -217,16 +233,31 @@ def _usual(values: Array) -> float:
     return float(np.nanquantile(values, 0.99)) if np.isfinite(values).any() else 0.0
 
 
-def level(start: Array, run: Array, amount: Array) -> float:
-    """Return the :data:`FULL` quantile of concurrent demand over the busy time."""
-    curve = concurrency(start, start + run, np.rint(amount * 1000).astype(np.int64))
-    widths, level = np.diff(curve.times), curve.level[:-1] / 1000
-    busy = level > 0
-    if not busy.any():
-        return float(curve.peak) / 1000
-    order = np.argsort(level[busy])
-    passed = np.cumsum(widths[busy][order])
-    return float(level[busy][order][np.searchsorted(passed, FULL * passed[-1])])
+def nodes_needed(start: Array, run: Array, shares: Iterable[Array]) -> int:
+    """Count the nodes that hold the demand for each resource, given as each pod's share of a node."""
+    return max(1, *(math.ceil(level(start, run, np.nan_to_num(share))) for share in shares))
+
+
+def level(start: Array, run: Array, share: Array) -> float:
+    """Return the :data:`FULL` quantile of concurrent demand, in nodes, over the busy time in which jobs arrive.
+
+    Long pauses and the time after the last arrival hardly count, since nobody waits for what is free then.
+    """
+    # Whole numbers add up without a residue, and rounding down keeps an exact fit within its nodes.
+    curve = concurrency(start, start + run, np.floor(share * _SHARE_STEPS).astype(np.int64))
+    arrivals = np.unique(start)
+    if len(arrivals) < 2:
+        return curve.peak / _SHARE_STEPS
+    pause = _LONGEST_PAUSE * np.quantile(np.diff(arrivals), 0.9, method="lower")
+    begins, levels = curve.times[:-1], curve.level[:-1]
+    latest_arrival = arrivals[np.searchsorted(arrivals, begins, side="right") - 1]
+    widths = np.minimum(curve.times[1:], latest_arrival + pause) - begins
+    counts = (levels > 0) & (widths > 0)
+    if not counts.any():
+        return curve.peak / _SHARE_STEPS
+    order = np.argsort(levels[counts])
+    passed = np.cumsum(widths[counts][order])
+    return float(levels[counts][order][np.searchsorted(passed, FULL * passed[-1])]) / _SHARE_STEPS
 
 
 RESOURCES = ("cpu", "memory", "gpu")

@@ -47,6 +47,11 @@ STATES = {
 }
 """Spellings of each final state, matched without case."""
 
+_MILLICORES = re.compile(r"milli|(?<![a-z])m_?(cpu|core)")
+_VAGUE_DISKS = ("root", "local", "ephemeral")
+"""These name a disk only with a unit, as in ``root_gb``."""
+_KINDS_OF_DISK = ("ssd", "nvme", "hdd", "localssd", "localdisk", "localstorage", "rootdisk")
+"""These may as well say whether there is one."""
 _WRITTEN = {"us": "µs", "cpus": "cores"}
 
 
@@ -66,11 +71,16 @@ def _meaning(name: str, kind: Kind, doc: str, aliases: str = "") -> Meaning:
 
 CPU = (
     "cores cpus vcpus vcpu ncpus cpu_num num_cpu num_cpus cpu_count cpu_cores cpu_request cpu_req req_cpu cpu_requests "
-    "num_cores ncores processors total_cpus total_cores cpus_per_node cores_per_node"
+    "num_cores ncores processors total_cpus total_cores cpus_per_node cores_per_node milli_cpu cpu_millis mcpu"
 )
 MEMORY = (
     "mem ram memory_request mem_request mem_req req_mem memory_requests mem_size total_mem total_memory mem_per_node "
     "mem_per_cpu memory_per_cpu mem_per_core memory_per_core"
+)
+DISK = (
+    "disk_request storage ephemeral_storage disk_size disk_req req_disk disk_requests disk_space disk_capacity "
+    "cap_disk total_disk disk_per_node storage_request storage_size storage_capacity ephemeral_storage_request "
+    "local_disk local_storage root_disk ssd ssd_request ssd_size ssd_capacity local_ssd nvme hdd root local ephemeral"
 )
 GPU = (
     "gpus gpu_num num_gpu num_gpus number_of_gpus gpu_count ngpus gpu_request gpu_req gpu_requests nvidia.com/gpu "
@@ -106,7 +116,7 @@ JOB_COLUMNS = (
     _meaning("memory", "memory", "memory request per pod", MEMORY + " resource_list.mem"),
     _meaning("cpu_used", "cpu", "CPU a pod used on average", "used_cpu"),
     _meaning("memory_used", "memory", "memory a pod used on average", "used_memory mem_used used_mem"),
-    _meaning("disk", "memory", "local disk request per pod", "disk_request storage ephemeral_storage"),
+    _meaning("disk", "memory", "local disk request per pod", DISK),
     _meaning("gpu", "gpu", "GPUs per pod: whole ones, or a share of one", GPU + " num_gpus_alloc "
              "num_gpus_req gpus_req resource_list.ngpus gres"),
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
@@ -147,7 +157,7 @@ NODE_COLUMNS = (
     _meaning("cpu", "cpu", "CPU that pods may request", CPU + " cap_cpu cpu_capacity cpu_tot"),
     _meaning("memory", "memory", "memory that pods may request", MEMORY + " cap_mem memory_capacity mem_capacity "
              "real_memory"),
-    _meaning("disk", "memory", "local disk that pods may request", "storage disk_size"),
+    _meaning("disk", "memory", "local disk that pods may request", DISK),
     _meaning("gpu", "gpu", "whole GPUs", GPU + " cap_gpu gpu_capacity gpu_capacity_num gres"),
     _meaning("gpu_model", "text", "their model", GPU_MODEL + " model"),
     _meaning("gpu_memory", "memory", "memory of each GPU", "gpu_mem single_gpu_mem"),
@@ -211,6 +221,11 @@ def counts_nodes(pods: Taken) -> bool:
     return re.search("node|machine|(?<!min)host", _letters(column_key(pods.column))) is not None  # MinHosts are slots
 
 
+def states_unit(meaning: Meaning, column: str) -> bool:
+    """Return whether a column's name ends with a unit of this meaning."""
+    return _unit_behind(column_key(column), meaning.kind)[1] is not None
+
+
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
     """Return all names and aliases of these meanings, without unit suffixes."""
     return {name for meaning in meanings for name in _names(meaning)}
@@ -237,11 +252,16 @@ def assign(
             taken[name] = Taken(known[name], column, _unit_behind(column_key(column), known[name].kind)[1])
     for spelling, (name, meaning) in product((column_key, _letters), known.items()):
         found = None if name in columns or name in taken else _find(meaning, free, spelling)
+        if name == "disk" and found:  # a flag such as `ssd` must not hide the column with the size
+            named = [key for key in free if _find(meaning, [key], spelling)]
+            found = _find(meaning, [key for key in named if _is_disk(rows, key, taken.get("cpu"))], spelling)
         if found and _is_plausible(rows, name, found[0]):
             free.pop(found[0])
             taken[name] = Taken(meaning, rows.names[found[0]], found[1])
     for one in taken.values():
         rows.check_unique(one.column)
+    if (cpu := taken.get("cpu")) and cpu.unit is None and _MILLICORES.search(column_key(cpu.column)):
+        taken["cpu"] = Taken(cpu.meaning, cpu.column, "millicores")
     for name, text in units.items():
         unit = _known_unit(known[name], text)
         if name in taken:
@@ -266,9 +286,26 @@ def _is_plausible(rows: Rows, name: str, column: str) -> bool:
     return True
 
 
+def _is_disk(rows: Rows, column: str, cpu: Taken | None) -> bool:
+    """Tell the size of a disk from its kind, a path or a flag."""
+    if column in rows.conflicting:  # the import refuses it if it is read
+        return True
+    if column in _VAGUE_DISKS:
+        return False
+    cells = rows.text(column).drop_null()
+    if 2 * matches(cells, r"^[-+]?[.,]?\d").sum() < len(cells):
+        return False
+    if _letters(column) in _KINDS_OF_DISK and matches(cells, r"^[01]([.,]0*)?$").all():
+        # Among shares of a machine, 1 is its whole disk.
+        are_shares = cpu is not None and matches(rows.text(cpu.column).drop_null(), r"^(0?[.,]\d+|1([.,]0*)?)$").all()
+        return bool(are_shares and matches(cells, "^1").any() and not matches(cells, "^0").any())
+    return True
+
+
 def rival_columns(rows: Rows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
     """List the ignored columns, given by key, whose headers name this meaning."""
-    return [rows.names[key] for key in ignored if _find(meaning, [key], _letters)]
+    named = [key for key in ignored if _find(meaning, [key], _letters)]
+    return [rows.names[key] for key in named if meaning.name != "disk" or _is_disk(rows, key, None)]
 
 
 def _names(meaning: Meaning) -> tuple[str, ...]:

@@ -50,6 +50,22 @@ def test_vms_are_packed_on_machines_of_one_type(tmp_path: Path) -> None:
     assert list(trace.manifest.drops.items()) == [(Mentions("VMs", "type of machine"), 1)]
 
 
+@pytest.mark.slow
+def test_only_resources_limit_the_vms_on_a_machine(tmp_path: Path) -> None:
+    with closing(sqlite3.connect(packing(tmp_path))) as database, database:
+        database.execute("INSERT INTO vmType VALUES (4, 9, 2, 1.0 / 240, 1.0 / 240, NULL, 1.0 / 120, 0)")
+        database.executemany("INSERT INTO vm VALUES (?, 5, 9, 0, 0, 1)", [(number,) for number in range(4, 244)])
+    trace = load_trace("azure-packing:packing_trace_zone_a_v1-2", data=tmp_path)
+    assert column(trace, "nodes", "count") == [2]  # for their disks
+    assert column(trace, "nodes", "max_pods")[0] > 240
+    assert sum(column(trace, "pods", "memory_b")) <= column(trace, "nodes", "memory_b")[0]
+    path = tmp_path / "vmtable.csv"
+    path.write_text("a,s,d,0,600,99,5,50,Unknown,1,2\n" * 124 + "b,s,d,0,600,99,5,50,Unknown,>24,>64\n" * 3)
+    trace = load_trace("azure-vm", data=path)
+    assert (column(trace, "nodes", "cpu_milli"), column(trace, "nodes", "count")) == ([128_000], [2])
+    assert column(trace, "nodes", "max_pods")[0] > 128
+
+
 def test_a_file_that_is_no_database_is_named(tmp_path: Path) -> None:
     path = tmp_path / "packing.zip"
     path.write_bytes(b"PK\x03\x04" * 100)

@@ -121,7 +121,7 @@ def test_a_spec_says_everything_the_row_says() -> None:
     validate(pod)
     resources = pod.spec.containers[0].resources.to_dict()
     assert resources["requests"] == {
-        "cpu": "1501m",
+        "cpu": "1500m",
         "memory": str(GIB),
         "ephemeral-storage": "9",
         "alibabacloud.com/gpu-milli": "2000",

@@ -57,6 +57,15 @@ def test_what_is_free_where_the_usual_pod_does_not_fit_is_stranded():
     assert state.stranded == (0.0, 7 / 16 * 3 / 4, 0.0)
 
 
+def test_disk_is_measured_if_pods_request_it():
+    cluster = table(
+        *(node(name, resources={"ephemeral-storage": size}) for name, size in (("a", "10Gi"), ("b", "30Gi")))
+    )
+    assert measured(cluster, ONE_CORE).stranded_disk is None
+    state = measured(cluster, {Shape(1000, GIB, disk_b=20 * GIB): 1, Shape(1000, GIB): 1})
+    assert (state.stranded, state.stranded_disk) == ((0.25, 0.25, 0.0), 0.125)
+
+
 def test_two_half_devices_strand_a_pod_that_wants_a_whole_one():
     cluster = table(node("a", gpus=2))
     for name, device in (("p", 0), ("q", 1)):
