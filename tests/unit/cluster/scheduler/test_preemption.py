@@ -300,3 +300,33 @@ def test_gated_pods_are_tried_when_the_last_gate_goes() -> None:
     world.until(5)
     assert world.attempts("gated")[0] == 3
     assert world.node_of("gated") == "n0"
+
+
+def test_a_nomination_ends_as_soon_as_the_preemptor_is_assumed() -> None:
+    world = World(1, profile={"plugins": {"permit": {"enabled": [{"name": f"{__name__}:HoldsLabelled"}]}}})
+    world.pod("high", HIGH, cpu="2", labels={"hold": "yes"})
+    world.until(1.5)
+    assert world.cluster.scheduler.nominator.nodes() == ["n0"]
+    world.until(20)
+    assert world.decisions[-1][1].node == "n0"
+    assert world.node_of("high") is None, "Permit holds it"
+    assert world.cluster.scheduler.nominator.nodes() == []
+
+
+@pytest.mark.parametrize("bound_by_another", [False, True])
+def test_a_preemptor_that_has_run_holds_no_room_afterwards(bound_by_another: bool) -> None:
+    """A nomination is ignored while its pod is on a node, so a stale one shows only once the pod is gone."""
+    world = World(1)
+    world.pod("high", HIGH, cpu="2")
+    world.until(1.5)
+    assert world.nominated("high") == "n0"
+    if bound_by_another:
+        world.cluster.apply(make_node("n9", cpu=2, taints=["other=yes:NoSchedule"]))
+        world.cluster.client.bind("default", "high", "n9")
+    world.until(20)
+    assert world.node_of("high") == ("n9" if bound_by_another else "n0")
+    world.cluster.client.delete(Pod, "default", "high")
+    world.until(40)
+    world.pod("late", LOW)
+    world.until(41)
+    assert world.node_of("late") == "n0"
