@@ -18,7 +18,7 @@ from ksched.benchmark.bounds import least_idle_gpu, nominal_jct
 from ksched.common.options import Options
 from ksched.documents import read_document, validated
 from ksched.errors import InputError
-from ksched.report.analysis.primary import IDLE
+from ksched.question import IDLE
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, metric
 from ksched.traces.formats import trace_format

@@ -76,7 +76,7 @@ def _installed() -> list[dict[str, Any]]:
         except InputError as error:  # a package whose plugin is broken must not hide the others
             typer.echo(f"warning: {error}", err=True)
             continue
-        model = getattr(cls, "Args", None)
+        model = registry.args_model(cls)
         description = about(cls)
         plugins.append(
             {

@@ -69,7 +69,7 @@ Draws = Annotated[
     typer.Option(
         min=0,
         help="For a trace: how many workloads to draw from it. 0 replays it once, without a verdict.",
-        show_default="periods of one replay if they suffice, otherwise 12",
+        show_default="periods if they suffice, otherwise 12",
     ),
 ]
 Policies = Annotated[
@@ -77,7 +77,7 @@ Policies = Annotated[
     typer.Option(
         metavar="NAME",
         help="For a trace: a policy to study, such as mine.py, mine.py:Class or backfill+best-fit. It is compared "
-        "with the default and a rival. May be repeated.",
+        "with a baseline and a rival. May be repeated.",
     ),
 ]
 Rivals = Annotated[
@@ -92,8 +92,9 @@ Metrics = Annotated[
     list[str] | None,
     typer.Option(
         metavar="NAME",
-        help="For a trace: the metric to test, such as job_wait_p99. May be repeated; the first makes the headline.",
-        show_default="mean job wait, or the idle capacity of a filled cluster",
+        help="For a trace: the metric to test, such as job_wait_p99, imbalance_mean.cpu or mine.py:function. May be "
+        "repeated; the first makes the headline.",
+        show_default="mean job wait; nodes in use if nearly no job waits; the idle capacity of a filled cluster",
     ),
 ]
 Loads = Annotated[
@@ -178,12 +179,14 @@ def compare(
 ) -> None:
     """Compare policies in an experiment or on a trace, print a table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
+    from ksched.evaluation.metrics import experiment_metrics, require_values
     from ksched.evaluation.pilot import Pilot, has_periods
-    from ksched.evaluation.run import checked_metrics, why_no_verdict
+    from ksched.evaluation.run import why_no_verdict
     from ksched.experiments.executors import default_jobs
     from ksched.experiments.file import FILE, is_experiment_file
     from ksched.experiments.of_trace import TraceStudy
     from ksched.report.analysis.precision import parse_target
+    from ksched.result_directory.layout import SEPARATE_PERIOD
 
     study = TraceStudy(
         tuple(policy or ()),
@@ -198,19 +201,20 @@ def compare(
     path = _one_path(experiment, output, dry_run=dry_run)
     plan_study = partial(_plan, path, only, data, yes)
     plan = plan_study(study)
-    known = checked_metrics(plan.experiment)
+    known, primary = experiment_metrics(plan.experiment)
+    require_values(plan, primary, "--metric" if metric else plan.experiment.document.where(("primary",)))
     target = parse_target(until, known) if until is not None else None
-    if target is not None and has_periods(plan):
+    if target is not None and (has_periods(plan) or has_periods(plan, SEPARATE_PERIOD)):
         hint = "leave it out, or use `replicates: {draws: N}`"
-        raise InputError("all periods come from one replay, so there are none to add", where="--until", hint=hint)
-    if not only and (obstacle := why_no_verdict(plan)):
+        raise InputError("the periods cover the whole trace, so there are none to add", where="--until", hint=hint)
+    if not only and (obstacle := why_no_verdict(plan, primary)):
         _warn(obstacle)
     if dry_run:
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
     is_trace = not is_experiment_file(path)
-    pilot = Pilot(study, plan_study, _warn) if is_trace and not only else None
+    pilot = Pilot(study, plan_study, _warn, _inform) if is_trace and not only else None
     sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:
         figures = (plan.experiment.figures or None) if figures is None else figures
@@ -224,11 +228,15 @@ def compare(
 
 
 def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
-    from ksched.report.analysis.primary import find_name
-    from ksched.report.metrics.registry import all_metrics
+    """Resolve the metrics for an experiment file, in which a reference has to work from any folder."""
+    from ksched.experiments.of_trace import absolute_reference
+    from ksched.report.analysis.primary import is_reference, resolve_metrics
 
-    keys = [find_name(text, all_metrics(), where="--metric") for text in texts]
-    return tuple(dict.fromkeys(".".join(filter(None, key)) for key in keys))
+    names = []
+    for text in texts:
+        (name,) = resolve_metrics((), [text], where=lambda key: "--metric").names
+        names.append(absolute_reference(text) if is_reference(text) else name)
+    return tuple(dict.fromkeys(names))
 
 
 def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
@@ -331,6 +339,10 @@ def _run(
 
 def _warn(text: str) -> None:
     console.print(f"warning: {text}", highlight=False, markup=False, soft_wrap=True)
+
+
+def _inform(text: str) -> None:
+    console.print(text, highlight=False, markup=False, soft_wrap=True)
 
 
 def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:

@@ -1,4 +1,4 @@
-"""The first replays of a comparison on a trace, which settle its rival and its replicates.
+"""The first replays of a comparison on a trace, which settle its question, its rival and its replicates.
 
 The trace itself is replayed before any draw. What those replays show decides how the comparison goes on, but their
 significance never does: trying a second test after a first has failed would raise the rate of false verdicts.
@@ -6,23 +6,30 @@ significance never does: trying a second test after a first has failed would rai
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Collection
 from dataclasses import replace
 
 import numpy as np
 
 from ksched.common.significance import fewest_replicates
+from ksched.evaluation.metrics import experiment_metrics
 from ksched.experiments.file import SEED
 from ksched.experiments.of_trace import TraceStudy
 from ksched.experiments.plan import Plan
 from ksched.experiments.policy_names import DEFAULT
+from ksched.experiments.rivals import orders_jobs
 from ksched.experiments.sweep import Sweep
-from ksched.report.analysis.diagnosis import WorkloadProfile, count_suspensions, workload_profile
+from ksched.question import FEW_WAITING, MEAN_WAIT, WAITS, Question
+from ksched.report.analysis.diagnosis import WorkloadProfile, count_suspensions, waiting_share, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
 from ksched.report.data.results import Results, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
-from ksched.traces.replicates import FEWEST_PERIOD_JOBS
+from ksched.report.metrics.registry import Metric
+from ksched.report.page.numbers import shared_scale
+from ksched.report.page.terms import name_of
+from ksched.traces.replicates import PERIODS, RECORDED_SEED
 
 _BUSY = 0.8
 """The offered load that the suggested ``--load`` gives."""
@@ -36,45 +43,90 @@ class Pilot:
     """
 
     def __init__(
-        self, study: TraceStudy, plan_study: Callable[[TraceStudy], Plan], warn: Callable[[str], None]
+        self,
+        study: TraceStudy,
+        plan_study: Callable[[TraceStudy], Plan],
+        warn: Callable[[str], None],
+        inform: Callable[[str], None],
     ) -> None:
         self._study = study
         self._plan_study = plan_study
         self._warn = warn
+        self._inform = inform
         self.run_ids: list[str] = []
 
     def settle(self, plan: Plan, run_plan: Callable[[Plan], Sweep]) -> Plan:
         """Return the plan to go on with, given that of the study as it was asked for."""
         if any(spec.trace["mode"] != "timestamp" for spec in plan.selected):
             return plan
-        replays = self._first_replays(plan, run_plan)
-        if any(count_suspensions(replays[policy].run) for policy in plan.experiment.focus):
-            plan = self._change(preempts=True)
+        if self._may_ask_about_placement(plan):
+            share = waiting_share(self._first_replays(plan, run_plan, [DEFAULT])[DEFAULT])
+            if share < FEW_WAITING:
+                waiting = f"only {100 * share:.2g}% of the jobs wait" if share else "no job waits"
+                self._inform(
+                    f"{waiting} under {DEFAULT}, so the question is nodes in use; --metric {MEAN_WAIT} asks about waits"
+                )
+                plan = self._change(is_contended=False)
 
-        if self._study.autoscales:  # node-hours differ without waits too
-            return plan
-        has_waits = any(map(_has_waits, replays.values()))
-        if not _has_waits(replays[DEFAULT]):
+        if any(orders_jobs(text, "--policy") for text in self._study.policies):
+            replays = self._first_replays(plan, run_plan, _leading_policies(plan))
+            if any(count_suspensions(replays[policy].run) for policy in plan.experiment.focus):
+                plan = self._change(preempts=True)
+
+        known, primary = experiment_metrics(plan.experiment)
+        question = Question(primary or (MEAN_WAIT,))
+        if question.topic is WAITS:
+            return self._settle_waits(plan, run_plan)
+        self._show_whole_replays(plan, run_plan, known[question.metric], question.metrics[0].partition(".")[2])
+        return plan
+
+    def _may_ask_about_placement(self, plan: Plan) -> bool:
+        """Return whether the waits choose the question: nobody else has, and no policy under study orders jobs."""
+        study = self._study
+        if study.metrics or study.quotas or study.autoscales or plan.own_metric:
+            return False
+        return not any(orders_jobs(text, "--policy") for text in study.policies)
+
+    def _settle_waits(self, plan: Plan, run_plan: Callable[[Plan], Sweep]) -> Plan:
+        """Choose the replicates that can test waits on this trace."""
+        replays = self._first_replays(plan, run_plan, _leading_policies(plan))
+        if not waiting_share(replays[DEFAULT]):
             advice = _advice(workload_profile(replays[DEFAULT]), self._study)
             self._warn(f"no job waits under {DEFAULT}, so no policy can start one sooner; {advice}")
-        if self._study.draws is not None:
+        if self._study.draws is not None or self._study.autoscales:
             return plan
-        if not has_waits:
+        if not any(map(waiting_share, replays.values())):
             return self._change(has_waits=False) if _is_resampled(plan) else plan
 
         if has_periods(plan):
             return self._check_periods(plan, run_plan)
         if _is_resampled(plan) and self._study.tries_periods:
-            self._announce_draws(f"the trace is too short for periods: it has fewer than {FEWEST_PERIOD_JOBS} jobs")
+            fewest = PERIODS["periods"].fewest_jobs
+            self._announce_draws(f"the trace is too short for periods: it has fewer than {fewest} jobs")
         return plan
 
-    def _first_replays(self, plan: Plan, run_plan: Callable[[Plan], Sweep]) -> dict[str, RunTables]:
-        """Replay the baseline and the policies under study, on the first seed and at the highest load."""
+    def _show_whole_replays(self, plan: Plan, run_plan: Callable[[Plan], Sweep], metric: Metric, part: str) -> None:
+        """Replay the trace itself under every policy, and print its values before the runs that test them."""
+        seeds = plan.experiment.axis_values[SEED]
+        if seeds[0] != str(RECORDED_SEED) or len(seeds) == 1:
+            return
+        made_before = len(self.run_ids)
+        replays = self._first_replays(plan, run_plan, plan.experiment.axis_values["policy"])
+        values = {policy: metric(replay).get(part, math.nan) for policy, replay in replays.items()}
+        if len(self.run_ids) > made_before and not all(map(math.isnan, values.values())):
+            shown = shared_scale(metric.unit, values.values())
+            figures = ", ".join(f"{policy} {shown.value(value)}" for policy, value in values.items())
+            tests = f"{len(seeds) - 1} {plan.selected[0].config['replicate']['kind']}s"
+            self._inform(f"{name_of(metric.name, metric.label(part), part)}: {figures}; testing that over {tests}")
+
+    def _first_replays(
+        self, plan: Plan, run_plan: Callable[[Plan], Sweep], policies: Collection[str]
+    ) -> dict[str, RunTables]:
+        """Replay some policies on the first seed and at the highest load."""
         axes = plan.experiment.axis_values
         wanted = {SEED: axes[SEED][0]}
         if "load" in axes:
             wanted["load"] = max(axes["load"], key=float)
-        policies = {*axes["policy"][:2], *plan.experiment.focus}
 
         def is_wanted(cell: dict[str, str]) -> bool:
             return cell["policy"] in policies and wanted.items() <= cell.items()
@@ -82,7 +134,7 @@ class Pilot:
         selected = tuple(run.spec for run in plan.runs if any(map(is_wanted, run.cells)))
         results = self._run(replace(plan, selected=selected), run_plan)
         runs = [run for run in results.finished if is_wanted(dict(run.axes))]
-        return {run.axes["policy"]: RunTables(whole_replay(run)) for run in runs}
+        return {run.axes["policy"]: RunTables(whole_replay(run) if run.is_window_of_replay else run) for run in runs}
 
     def _check_periods(self, plan: Plan, run_plan: Callable[[Plan], Sweep]) -> Plan:
         """Make the remaining replays, and change to draws if their periods cannot give a verdict."""
@@ -134,18 +186,18 @@ def why_periods_fail(results: Results) -> str:
     return ""
 
 
-def has_periods(plan: Plan) -> bool:
-    """Return whether some run of a plan is measured in periods."""
-    return any(spec.config.get("replicate", {}).get("kind") == PERIOD for spec in plan.selected)
+def has_periods(plan: Plan, kind: str = PERIOD) -> bool:
+    """Return whether some run of a plan is measured in periods of this kind."""
+    return any(spec.config.get("replicate", {}).get("kind") == kind for spec in plan.selected)
 
 
 def _is_resampled(plan: Plan) -> bool:
     return "resampled" in plan.selected[0].config.get("replicate", {})
 
 
-def _has_waits(run: RunTables) -> bool:
-    jobs = run.job_records
-    return bool((jobs["t_start_us"].notna() & (jobs["wait_s"] > 0)).any())
+def _leading_policies(plan: Plan) -> set[str]:
+    """Name the baseline, the next policy, and those under study."""
+    return {*plan.experiment.axis_values["policy"][:2], *plan.experiment.focus}
 
 
 def _advice(profile: WorkloadProfile, study: TraceStudy) -> str:

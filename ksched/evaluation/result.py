@@ -15,6 +15,7 @@ from ksched import report
 from ksched.common.encoding import printable
 from ksched.errors import LessWorkWarning
 from ksched.experiments.store import writing
+from ksched.question import NODES_IN_USE, PREFERENCES
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -99,7 +100,8 @@ class Evaluation:
 
         Args:
             metrics: The metrics to compute. The default is the job balance, JCT, wait, makespan, allocation, and the
-                primary and custom metrics. A metric with parts has a column for each, such as ``allocation_mean.cpu``.
+                primary and custom metrics; without primary ones, also those of placement. A metric with parts has a
+                column for each, such as ``allocation_mean.cpu``.
 
         Returns:
             The table. ``attrs["less_work"]`` lists the rows of policies that did less work than another, if there are
@@ -112,19 +114,19 @@ class Evaluation:
 
         from ksched.report.analysis.grid import Grid, baseline_of
         from ksched.report.analysis.means import Key, Values
-        from ksched.report.analysis.primary import find_name, primary_names
-        from ksched.report.metrics.registry import metrics_of
+        from ksched.report.analysis.primary import metrics_of, primary_names
 
-        known = metrics_of(self._results, self._metrics)
+        known, declared = metrics_of(self._results, self._metrics)
         if metrics is None:
             metrics = [
                 *SUMMARY,
-                *primary_names(self._results, known),
+                *primary_names(self._results, declared),
+                *(() if declared else (NODES_IN_USE, *PREFERENCES)),
                 *sorted(known.keys() - report.all_metrics().keys()),
             ]
-        keys = [
-            find_name(text, known, where="summary") for text in ([metrics] if isinstance(metrics, str) else metrics)
-        ]
+        texts = [metrics] if isinstance(metrics, str) else metrics
+        known, names = metrics_of(self._results, self._metrics, texts, where="summary")
+        keys = [(name, part) for name, _, part in (text.partition(".") for text in names)]
         grid = Grid(self._results, baseline_of(self._results, None))
         values = Values({name: known[name] for name, _ in keys}.values())
         values.add(grid)

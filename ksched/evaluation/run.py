@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
 from ksched.errors import InputError
+from ksched.evaluation.metrics import experiment_metrics, require_values
 from ksched.evaluation.result import Evaluation
 from ksched.experiments.executors import PROCESSES
 from ksched.experiments.expand import merge
@@ -21,9 +22,10 @@ from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
-from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.advantages import advantages
 from ksched.report.data.windows import PERIOD
-from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+from ksched.report.metrics.registry import Function, Metric
+from ksched.result_directory.layout import SEPARATE_PERIOD
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")
@@ -89,11 +91,16 @@ def evaluate(
         jobs = 1
     with nullcontext() if isolate else _lending(inputs):
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
-        checked_metrics(experiment, functions)
+        primary = experiment_metrics(experiment, functions).names
         plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
+        require_values(plan, primary, experiment.document.where(("primary",)))
+        if progress and (obstacle := why_no_verdict(plan, primary)):
+            sys.stderr.write(f"warning: {obstacle}\n")
         sweep = _run(plan, output, inputs.usable_jobs(jobs), executor, progress)
     warn_of_private_changes(sweep)
     sweep.raise_failures()
+    if progress:
+        sys.stderr.writelines(f"warning: {text}\n" for text in advantages(sweep.results))
     if experiment.exports:
         from ksched.report.export.load_curves import write_exports
 
@@ -116,8 +123,6 @@ def _lending(inputs: Inputs) -> Iterator[None]:
 
 
 def _run(plan: Plan, output: Path | str | None, jobs: int | None, executor: str, progress: bool) -> Sweep:
-    if progress and (obstacle := why_no_verdict(plan)):
-        sys.stderr.write(f"warning: {obstacle}\n")
     cache = None
     if output is None:  # a directory for each call, so that earlier results stay valid
         cache = scratch_folder() / "runs"
@@ -140,7 +145,7 @@ def _scratch_directory(plan: Plan) -> Path:
             return store.root
 
 
-def why_no_verdict(plan: Plan) -> str:
+def why_no_verdict(plan: Plan, primary: Sequence[str]) -> str:
     """Say why the replicates of a comparison are too few for a verdict; "" if they are enough, or there is one."""
     from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, unreachable, untested_by_periods
 
@@ -149,13 +154,14 @@ def why_no_verdict(plan: Plan) -> str:
     is_compared = any(len(values) > 1 for name, values in plan.experiment.axis_values.items() if name != SEED)
     if not is_compared or len(seeds) < 2 or all(spec.trace["mode"] == "snapshot" for spec in plan.selected):
         return ""
-    if all("windows" in one for one in replicates):
-        if all(one["kind"] != PERIOD for one in replicates):
-            return NEEDS_DRAWS
-        if untested := untested_by_periods(plan.experiment.document.data.get("primary", ())):
-            return untested
-    count = len(seeds) - any("resampled" in one for one in replicates)
-    tests = len(plan.experiment.document.data.get("primary", ())) or USUAL_TESTS
+    kinds = {one.get("kind") for one in replicates}
+    if all("windows" in one for one in replicates) and PERIOD not in kinds:
+        return NEEDS_DRAWS
+    has_periods = kinds in ({PERIOD}, {SEPARATE_PERIOD})
+    if has_periods and (untested := untested_by_periods(primary, replicates[0]["kind"])):
+        return untested
+    count = len(seeds) - any("resampled" in one or one.get("kind") == SEPARATE_PERIOD for one in replicates)
+    tests = len(primary) or (1 if kinds == {SEPARATE_PERIOD} else USUAL_TESTS)
     return unreachable(count, tests, replicates[0].get("kind", "seed"), all("resampled" in one for one in replicates))
 
 
@@ -186,17 +192,6 @@ def inline_experiment(
     if references := [metric for metric in metrics if isinstance(metric, str)]:
         keys["metrics"] = references
     return inputs.experiment(_experiment_keys(inputs, policies, workload, nodes, keys), caller)
-
-
-def checked_metrics(experiment: Experiment, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Collect the metrics of an experiment's report, so that a wrong name is reported before the first run."""
-    written = experiment.document
-    where = written.where(("metrics",))
-    named = [find_metric(str(one), base=experiment.folder, where=where) for one in written.data.get("metrics", ())]
-    known = all_metrics([*named, *more])
-    for name in written.data.get("primary", ()):
-        find_name(name, known, where=written.where(("primary",)))
-    return known
 
 
 def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, keys: dict[str, Any]) -> dict[str, Any]:

@@ -143,7 +143,8 @@ class ExperimentKeys(Options):
     figures: bool = Field(True, description="whether `ksched compare` also writes the figures as SVG and PDF files")
     primary: list[str] = Field(
         [],
-        description="the metrics that answer the question, such as `pending_p99`; the report tests them as one family",
+        description="the metrics that answer the question, such as `pending_p99` or `file.py:function`; the report "
+        "tests them as one family",
     )
     policy: Any = Field(None, description="a policy fragment, unless `policy` is an axis; default: the default profile")
     trace: Any = Field(
@@ -356,6 +357,8 @@ def _replicate_count(axes: dict[str, Axis]) -> int:
     for fragment in fragments:
         match fragment:
             case {"replicates": {"draws": int(count)} | {"windows": int(count)} | {"periods": int(count)}}:
+                counts.append(count)
+            case {"replicates": {"separate_periods": int(count)}}:
                 counts.append(count)
             case {"replicates": {"starts": list(starts)}}:
                 counts.append(len(starts))

@@ -29,19 +29,19 @@ from ksched.experiments.rivals import extension_points, rival_of
 from ksched.framework.configure import registry
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.question import MEAN_WAIT, NODES_IN_USE, PLACEMENT, WAITS, Workload, choose_question
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, require_nodes
 from ksched.traces.load import capacities, requests
-from ksched.traces.named_workloads import is_named_workload
+from ksched.traces.named_workloads import is_named_workload, own_metric
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
 from ksched.traces.scaled_pools import scaled_pools
 from ksched.traces.sources import provide_trace
 from ksched.traces.trace import MANIFEST, Trace, valid
 
-_PERIODS = 12
 _DRAWS = 12
 _SEEDS = 9
 """Enough for a verdict on all default primary metrics."""
@@ -66,6 +66,7 @@ class TraceStudy:
         rivals: The policies to beat, as for ``--rival``. Without any, ksched chooses.
         metrics: The primary metrics. Without any, ksched chooses.
         tries_periods: False if a recorded trace is to be resampled although it is long enough for periods.
+        is_contended: False if so few jobs wait that the question is one of placement.
     """
 
     policies: tuple[str, ...] = ()
@@ -78,11 +79,23 @@ class TraceStudy:
     rivals: tuple[str, ...] = ()
     metrics: tuple[str, ...] = ()
     tries_periods: bool = True
+    is_contended: bool = True
 
 
 class _Policy(NamedTuple):
     description: str
     fragment: dict[str, Any]
+
+
+_SHIPPED = {
+    DEFAULT: _Policy("kube-scheduler's default profile.", {}),
+    "MostAllocated": _Policy(
+        "The default profile, but NodeResourcesFit prefers the fuller node.", {"plugins": ["MostAllocated"]}
+    ),
+    "free-memory": _Policy("Most free memory first.", {"score": {"FreeMemory": 1}}),
+    "best-fit": _Policy("Least left over after the pod is placed.", {"score": {"BestFit": 1}}),
+    "FirstFit": _Policy("The first node by name on which the pod fits.", {"score": {"FirstFit": 1}}),
+}
 
 
 def experiment_of_trace(
@@ -134,10 +147,25 @@ class _ExperimentWriter:
         if study.autoscales and not (self._is_timed and scaled_pools(trace)):
             hint = "it needs a recording or an audit log in which a pool grows or is scaled down"
             raise InputError("this trace shows no autoscaler at work", where="--autoscale", hint=hint)
+        workload = Workload(
+            is_timed=self._is_timed,
+            filled=self._scarce_resource or "",
+            own_metric=own_metric(trace),
+            has_waits=study.is_contended,
+        )
+        named = study.metrics or (("node_hours", MEAN_WAIT) if study.autoscales else ())
+        self._question = choose_question(named, workload)
+        self._is_named = bool(named)
+        # A baseline that is under study meets the default profile instead.
+        self._baseline = self._question.topic.baseline
+        if self._baseline in study.policies or study.quotas:
+            self._baseline = DEFAULT
         is_recorded = trace.manifest.generator is None and not is_cluster(trace)
         is_batch = self._is_timed and is_recorded and valid(trace.pods, "run_us").mean() > 0.9
-        self._has_queue_policies = self._seeks_verdict and is_batch
+        self._has_queue_policies = self._seeks_verdict and is_batch and self._question.topic is not PLACEMENT
         has_requests = valid(trace.workloads, "requested_runtime_us").all()
+        for text in study.rivals:
+            split_names(text, where="--rival")
         implied = implied_estimates(study.policies, "--policy")
         if study.rivals:  # the policies are valid by themselves, so an error now is due to a rival
             implied = implied_estimates((*study.policies, *study.rivals), "--rival")
@@ -147,11 +175,11 @@ class _ExperimentWriter:
         """Yield the lines of the experiment file. ``source`` names the trace."""
         study = self._study
         rivals = self._rivals() if study.policies or study.quotas else self._shipped_policies()
-        studied = _named_policies(study.policies, "The policy under study.", "--policy") | self._other_quotas()
+        studied = self._named(study.policies, "The policy under study.", "--policy") | self._other_quotas()
         yield "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
         yield f"name: {json.dumps(name)}"
-        yield f"question: {json.dumps(self._question(list(studied)), ensure_ascii=False)}"
-        yield "baseline: {policy: default}"
+        yield f"question: {json.dumps(self._question_text(list(studied)), ensure_ascii=False)}"
+        yield f"baseline: {{policy: {self._baseline}}}"
         if studied:
             yield f"focus: {_flow(list(studied))}"
         if study.quotas:
@@ -165,9 +193,10 @@ class _ExperimentWriter:
             yield f'kubernetes: "{version}"'
         yield from self._preemption_lines()
         yield from ("", "axes:", "  policy:")
-        policies = {DEFAULT: _Policy("kube-scheduler's default profile.", {})} | studied
+        policies = {self._baseline: _SHIPPED[self._baseline]} | studied
         for label, rival in rivals.items():
-            if all(rival.fragment != policy.fragment for policy in studied.values()):
+            is_studied = any(rival.fragment == policy.fragment for policy in studied.values())
+            if label != self._baseline and not is_studied:
                 policies[_unused(label, policies)] = rival
         yield from self._policy_lines(policies)
         if len(study.loads) > 1:
@@ -181,16 +210,11 @@ class _ExperimentWriter:
         yield from (f"  {key}: {_flow(value)}" for key, value in options.items() if value)
 
     def _primary(self) -> list[str]:
+        """List the question's metrics. Shipped policies on a queue get a second one, or else the default family."""
         study = self._study
-        if study.metrics:
-            return list(study.metrics)
-        if study.autoscales:
-            return ["node_hours", "job_wait_mean"]
-        if self._scarce_resource:
-            return [f"idle_final.{self._scarce_resource}"]
-        if (study.policies or study.quotas) and self._is_timed:
-            return ["job_wait_mean"]
-        return ["job_wait_mean", "job_wait_p99"] if self._has_queue_policies else []
+        if self._question.topic is not WAITS or self._is_named or study.policies or study.quotas:
+            return list(self._question.metrics)
+        return [MEAN_WAIT, "job_wait_p99"] if self._has_queue_policies else []
 
     def _preemption_lines(self) -> Iterator[str]:
         study = self._study
@@ -205,7 +229,12 @@ class _ExperimentWriter:
             yield "# Preempted jobs start again under every policy, as they do under Kueue."
             yield "cluster: {on_preemption: restart}"
 
-    def _question(self, studied: list[str]) -> str:
+    def _question_text(self, studied: list[str]) -> str:
+        if self._question.metric == NODES_IN_USE:
+            subject = " or ".join(studied) or "another policy"
+            return f"Does {subject} keep fewer nodes in use than {self._baseline} on this trace?"
+        if studied and self._baseline != DEFAULT:
+            return f"Is {' or '.join(studied)} better than {self._baseline} on this trace?"
         if studied and self._queues:
             return f"Is {' or '.join(studied)} better than kube-scheduler's default profile with the recorded quotas?"
         if studied:
@@ -232,13 +261,9 @@ class _ExperimentWriter:
             yield f"    {_flow([label])[1:-1]}: {_flow(fragment)}"
 
     def _shipped_policies(self) -> dict[str, _Policy]:
-        policies = {}
-        if is_cluster(self._trace):
-            description = "The default profile, but NodeResourcesFit prefers the fuller node."
-            policies["MostAllocated"] = _Policy(description, {"profile": "MostAllocated"})
-        else:
-            policies["free-memory"] = _Policy("Most free memory first.", {"score": {"FreeMemory": 1}})
-        policies["best-fit"] = _Policy("Least left over after the pod is placed.", {"score": {"BestFit": 1}})
+        names = ["MostAllocated" if is_cluster(self._trace) else "free-memory", "best-fit"]
+        policies = {name: _SHIPPED[name] for name in (DEFAULT, *names, self._question.topic.rival)}
+        policies.pop(self._baseline, None)
         if self._scarce_resource == "gpu":
             policies["FGD"] = _Policy("Least added GPU fragmentation.", fragment_of_names(["FGD"]))
         if self._has_queue_policies:
@@ -265,14 +290,20 @@ class _ExperimentWriter:
     def _rivals(self) -> dict[str, _Policy]:
         study = self._study
         if study.rivals:
-            return _named_policies(study.rivals, "The rival.", "--rival")
+            return self._named(study.rivals, "The rival.", "--rival")
         estimates = self._estimates if self._is_timed else None
-        fills_gpus = self._scarce_resource == "gpu"
-        names = [
-            rival_of(text, estimates=estimates, preempts=study.preempts, fills_gpus=fills_gpus)
-            for text in study.policies
-        ]
-        return _named_policies(names, "The rival: a strong published policy of the same kind.", "--policy")
+        score = "FGD" if self._scarce_resource == "gpu" else self._question.topic.rival
+        names = [rival_of(text, estimates=estimates, preempts=study.preempts, score=score) for text in study.policies]
+        return self._named(names, "The rival: a strong published policy of the same kind.", "--policy")
+
+    def _named(self, texts: Iterable[str], description: str, where: str) -> dict[str, _Policy]:
+        """Resolve policies as the command line names them, by label. The baseline is left out."""
+        policies: dict[str, _Policy] = {}
+        for text in dict.fromkeys(texts):
+            if text != self._baseline:
+                label, fragment = _labelled_fragment(text, where)
+                policies[_unused(label, {self._baseline, *policies})] = _Policy(description, fragment)
+        return policies
 
     def _replicates(self) -> dict[str, Any] | None:
         draws = self._study.draws
@@ -282,9 +313,8 @@ class _ExperimentWriter:
             return None
         if draws == 0:
             return suggest_replicates(self._trace, 0)
-        # Periods do not test node-hours.
-        periods = _PERIODS if self._study.tries_periods and not self._study.autoscales else 0
-        return suggest_replicates(self._trace, _DRAWS, resample=True, periods=periods)
+        method = self._question.replicates if self._study.tries_periods else "draws"
+        return suggest_replicates(self._trace, _DRAWS, method=method)
 
     def _seed_lines(self, replicates: dict[str, Any] | None, rivals: int) -> Iterator[str]:
         if not self._study.has_waits:
@@ -321,22 +351,16 @@ class _ExperimentWriter:
         return replay
 
 
-def _named_policies(texts: Iterable[str], description: str, where: str) -> dict[str, _Policy]:
-    """Resolve policies as the command line names them, by label. The default is left out."""
-    policies: dict[str, _Policy] = {}
-    for text in dict.fromkeys(texts):
-        if text == DEFAULT:
-            continue
-        if is_profile_file(Path(text)):
-            label = Path(text).stem
-            fragment = {"profile": str(Path(text).resolve())}
-        else:
-            names = split_names(text, where=where)
-            label = "+".join(Path(name.rpartition(":")[2]).stem for name in names)
-            fragment = fragment_of_names(list(map(_absolute, names)), where=where)
-        label = re.sub(r"[^\w.+-]+", "-", label)
-        policies[_unused(label, {DEFAULT, *policies})] = _Policy(description, fragment)
-    return policies
+def _labelled_fragment(text: str, where: str) -> tuple[str, dict[str, Any]]:
+    """Resolve a policy as the command line names it."""
+    if is_profile_file(Path(text)):
+        label = Path(text).stem
+        fragment = {"profile": str(Path(text).resolve())}
+    else:
+        names = split_names(text, where=where)
+        label = "+".join(Path(name.rpartition(":")[2]).stem for name in names)
+        fragment = fragment_of_names(list(map(absolute_reference, names)), where=where)
+    return re.sub(r"[^\w.+-]+", "-", label), fragment
 
 
 def _scarce_resource(trace: Trace) -> str:
@@ -348,7 +372,7 @@ def _scarce_resource(trace: Trace) -> str:
     return max(demand, key=demand.__getitem__, default="cpu")
 
 
-def _absolute(name: str) -> str:
+def absolute_reference(name: str) -> str:
     """Make the path in ``file.py`` or ``file.py:Class`` absolute."""
     file, suffix, rest = name.rpartition(".py")
     if not suffix or rest[:1] not in ("", ":"):

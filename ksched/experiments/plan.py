@@ -91,6 +91,10 @@ class Plan:
     """The number of pods in the longest trace."""
     tuned_runs: tuple[str, ...] = ()
     """The IDs of the runs whose policy was tuned on their recorded trace. They give no verdict."""
+    own_metric: str = ""
+    """The metric that all its traces are made for, if they are named workloads."""
+    features: frozenset[str] = frozenset()
+    """The features that take part in some run."""
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -108,6 +112,7 @@ class Plan:
             "unresolved": self.unresolved,
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
             **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
+            **({"own_metric": self.own_metric} if self.own_metric else {}),
             "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
         }
 
@@ -125,9 +130,9 @@ def make_plan(
     """Resolve an experiment.
 
     ``only`` selects runs as ``axis=value``; ``data`` is where outside traces are; ``many`` confirms more than
-    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. A trace that is resampled is also
-    replayed itself, unless ``only_draws``. Raises InputError for a mistake in a fragment, a plugin or a trace of a
-    selected run.
+    MANY_CELLS cells; ``workloads`` are those that earlier plans have resolved. A trace that is resampled or has
+    separate periods is also replayed itself, unless ``only_draws``. Raises InputError for a mistake in a fragment, a
+    plugin or a trace of a selected run.
     """
     total = count_cells(experiment)
     if total > MANY_CELLS and not many:
@@ -156,17 +161,27 @@ def make_plan(
     selected = [run.spec for run in runs if any(wanted(cell) for cell in run.cells)]
     if not selected:
         raise InputError("no run matches", where="--only", hint="`--dry-run` without --only shows all runs")
-    return Plan(experiment, tuple(runs), tuple(selected), unresolved, resolver.imports, resolver.most_pods)
+    return Plan(
+        experiment,
+        tuple(runs),
+        tuple(selected),
+        unresolved,
+        resolver.imports,
+        resolver.most_pods,
+        own_metric=resolver.own_metrics.pop() if len(resolver.own_metrics) == 1 else "",
+        features=frozenset(resolver.features),
+    )
 
 
 def _with_recorded_seed(experiment: Experiment, workloads: Workloads) -> Experiment:
-    """Add the seed that selects a resampled trace itself, if there is such a trace."""
+    """Add the seed that selects a trace itself, if one is resampled or has separate periods."""
     seeds = experiment.axes[SEED]
-    if any(one.value == RECORDED_SEED for one in seeds.values) or "draws" not in experiment.document.text:
+    may_need_it = any(key in experiment.document.text for key in ("draws", "separate_periods"))
+    if any(one.value == RECORDED_SEED for one in seeds.values) or not may_need_it:
         return experiment
     first = replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=seeds.values[:1])})
     traces = {canonical_json(cell.trace.data): cell.trace for cell in expand(first)}
-    if not any(map(workloads.is_resampled, traces.values())):
+    if not any(map(workloads.is_replayed_whole, traces.values())):
         return experiment
     values = (AxisValue(str(RECORDED_SEED), RECORDED_SEED, ()), *seeds.values)
     return replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=values)})
@@ -207,6 +222,8 @@ class _Resolver:
         self._clusters: dict[str, _Cluster] = {}
         self.imports: dict[str, ImportNotes] = {}
         self.most_pods = 0
+        self.own_metrics: set[str] = set()
+        self.features: set[str] = set()
         self._run_ids: dict[tuple[str, int], str] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
@@ -214,6 +231,7 @@ class _Resolver:
         workload = self.workloads.resolve(cell.trace, cell.seed)
         trace, replay = workload.trace, workload.replay
         self.most_pods = max(self.most_pods, trace.pods)
+        self.own_metrics.add(trace.own_metric)
         policy = self._policy(cell.policy, kubernetes, trace, replay["mode"])
         if trace.notes or trace.columns:
             earlier = self.imports.get(trace.name, ImportNotes({}, ()))
@@ -319,6 +337,7 @@ class _Resolver:
         stored = options.model_dump(mode="json") | {"runtime": as_written["runtime"]}
         references: dict[str, str] = {}
         for feature in features:
+            self.features.add(feature.name)
             feature.check(replay)
             references |= feature.references()
             if feature.key in stored:

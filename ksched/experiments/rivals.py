@@ -17,21 +17,21 @@ _ORDERING = {"requested": ["shortest-first", "Backfill"], "run-time": ["shortest
 _PREEMPTIVE = ["shortest-remaining-time"]
 
 
-def rival_of(policy: str, *, estimates: str | None, preempts: bool, fills_gpus: bool) -> str:
+def rival_of(policy: str, *, estimates: str | None, preempts: bool, score: str) -> str:
     """Name a rival that orders jobs, places pods or does both, as the policy does.
 
     Args:
         policy: The policy under study, as for ``--policy``.
         estimates: The source of the run time estimates; None in a replay without times.
         preempts: Whether the rival should suspend running jobs.
-        fills_gpus: Whether pods arrive until the cluster's GPUs are full.
+        score: The node score to beat in this question.
     """
     points = extension_points(policy, "--policy")
     names = []
     if estimates is not None and points & _ORDERING_POINTS:
         names += _PREEMPTIVE if preempts else _ORDERING[estimates]
     if points & _PLACING_POINTS or not names:
-        names.append("FGD" if fills_gpus else "best-fit")
+        names.append(score)
     return "+".join(names)
 
 

@@ -21,6 +21,7 @@ from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.result_directory.layout import SEPARATE_PERIOD
 from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
@@ -30,6 +31,7 @@ from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.kubernetes.recorded import recorded_queues
 from ksched.traces.load import requests
+from ksched.traces.named_workloads import own_metric
 from ksched.traces.nodes import cluster_nodes, later_nodes
 from ksched.traces.pod_metadata import gang_count
 from ksched.traces.replicates import ReplicateOptions
@@ -78,6 +80,8 @@ class TraceSummary:
     default_estimates: Estimates | None = None
     queues: str = ""
     """The manifests of Kueue's configuration as JSON, if it has any."""
+    own_metric: str = ""
+    """The metric that a named workload is made for."""
 
 
 @dataclass(frozen=True)
@@ -117,7 +121,9 @@ class Workloads:
     def load(self, summary: TraceSummary) -> Trace:
         """Load the trace that a summary describes."""
         trace, window = self._build(summary.source, summary.edits), summary.window
-        return trace if window is None else replicates.cut_window(trace, window.begin_us, window.end_us)
+        if window is None:
+            return trace
+        return replicates.cut_window(trace, window.begin_us, window.end_us, window.keeps_times)
 
     def release(self) -> None:
         """Free the trace that was loaded last."""
@@ -160,10 +166,11 @@ class Workloads:
             return replace(found, replicate=found.replicate | {"resampled": unit, "label": label} | parts)
         return found
 
-    def is_resampled(self, fragment: Fragment) -> bool:
-        """Return whether a fragment's draws are resampled from its trace. A mistake is left to :meth:`resolve`."""
+    def is_replayed_whole(self, fragment: Fragment) -> bool:
+        """Return whether a trace is replayed beside its replicates. A mistake is left to :meth:`resolve`."""
         try:
-            return self._resampled_unit(validated(TraceFragment, fragment)) is not None
+            model = validated(TraceFragment, fragment)
+            return bool(model.replicates and model.replicates.separate_periods) or bool(self._resampled_unit(model))
         except InputError:
             return False
 
@@ -208,6 +215,7 @@ class Workloads:
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
             queues=json.dumps(queues) if queues else "",
+            own_metric=own_metric(trace),
         )
 
     def _replicate(self, whole: RunWorkload, options: ReplicateOptions, seed: int) -> RunWorkload:
@@ -215,6 +223,8 @@ class Workloads:
         timed = whole.replay["mode"] == "timestamp"
         if not timed and (not options.draws or options.warm_up is not None):
             raise InputError("periods, windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
+        if options.separate_periods:
+            return _separate_period(whole, trace, options, seed)
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, options)
         elif not options.separate:
@@ -260,6 +270,23 @@ def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str
         "measure_to_us": max(one["measure_to_us"] for one in windows),
         "windows": windows,
     }
+
+
+def _separate_period(whole: RunWorkload, trace: Trace, options: ReplicateOptions, seed: int) -> RunWorkload:
+    """Return the replay of one period, or that of the whole trace. All of them have the same clock."""
+    measured = _windows_of_replay(trace, options, whole.replay)
+    periods = measured.pop("windows")
+    replicate = measured | {"kind": SEPARATE_PERIOD, "index": seed, "label": "the trace itself"}
+    if seed == replicates.RECORDED_SEED:
+        return replace(whole, replicate=replicate)
+
+    _check_seed(seed, len(periods))
+    replicate |= {key: periods[seed - 1][key] for key in ("label", "measure_from_us", "measure_to_us")}
+    begin = first_submission(trace) + replicate["measure_from_us"]
+    end = first_submission(trace) + replicate["measure_to_us"]
+    window = TraceWindow(begin, end, whole.trace.content_hash, keeps_times=True)
+    content_hash = replicates.cut_window(trace, begin, end, keeps_times=True).content_hash
+    return replace(whole, trace=replace(whole.trace, content_hash=content_hash, window=window), replicate=replicate)
 
 
 def _check_seed(seed: int, windows: int) -> None:

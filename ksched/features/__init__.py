@@ -9,6 +9,7 @@ A feature's package has:
 - ``report.py``, which runs never import, with ``METRICS`` and ``section(comparison, workload)`` (see
   :mod:`ksched.report.page.sections`). It may also have ``time_marks(comparison, workload)`` (intervals to mark on time
   axes), ``TERMS`` (display names of its metrics) and ``SUMMARY_METRICS`` (those that the terminal summary shows).
+  ``NEEDS`` maps its metrics to what an experiment needs to have them (:mod:`ksched.report.metrics.needs`).
   Where its ``LEADING_METRICS`` have values, they are the default primary metrics and the main table, and
   ``finding(comparison)`` may word the report's first paragraph. ``explanation(comparison)`` adds sentences below it.
 """

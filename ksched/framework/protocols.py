@@ -4,7 +4,8 @@ A policy is a class with a ``name`` and a method per extension point it takes pa
 framework looks at which methods exist. These protocols are the specification; the points, their names and order are
 kube-scheduler's (upstream: pkg/scheduler/framework/interface.go), the arrays are ours.
 
-The constructor takes the validated ``Args`` if the class has a pydantic model of that name, and nothing otherwise;
+The constructor takes the validated ``Args`` if the class has a pydantic model of that name. Otherwise its
+parameters with a number, text or flag as their default are the arguments;
 it should only store them. One instance is made per run and profile, so state in ``self`` lasts for one run; it must
 support ``copy.deepcopy``, because explanations and what-ifs of a run ask a copy.
 

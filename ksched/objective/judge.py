@@ -15,7 +15,7 @@ from typing import Any
 
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.errors import InputError
-from ksched.evaluation.run import checked_metrics
+from ksched.evaluation.metrics import require_values
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
@@ -23,9 +23,10 @@ from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
+from ksched.report.analysis.advantages import advantages
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.primary import find_name, is_reference, resolve_metrics
 from ksched.report.analysis.rules import Violation, combined, difference_in_rules, has_rule_tables, rules_of
 from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
@@ -66,13 +67,13 @@ class Judge:
     def _load_metrics(self) -> None:
         problem = self._problem
         functions = pickle.loads(problem.functions)
-        if problem.keys.get("metrics"):
-            known = checked_metrics(self._inputs.experiment(problem.keys, CALLER), functions)
-        elif functions:
-            known = all_metrics(functions)
+        texts = (problem.metric, *problem.metrics)
+        if functions or problem.keys.get("metrics") or any(map(is_reference, texts)):
+            listed = problem.keys.get("metrics", ())
+            known, names = resolve_metrics(listed, texts, functions, folder=problem.folder, where=lambda key: CALLER)
         else:
-            known = self._installed_metrics()
-        self._names = [find_name(text, known, where=CALLER) for text in (problem.metric, *problem.metrics)]
+            known, names = self._installed_metrics(), texts
+        self._names = [find_name(text, known, where=CALLER) for text in names]
         self._metric = known[self._names[0][0]]
         self._metrics = list({name: known[name] for name, _ in self._names}.values())
 
@@ -80,6 +81,7 @@ class Judge:
         """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
         plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
+        require_values(plan, [".".join(filter(None, self._names[0]))], CALLER)
         grid = self._simulate(plan, BASELINE)
         self._values.add(grid)
         self._check_metric()
@@ -123,6 +125,7 @@ class Judge:
         studies = {"studies": self._problem.keys.get("studies")}
         runs = [replace(run, experiment=studies) for run in runs]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
+        self._warnings |= dict.fromkeys(advantages(results))
         return Grid(results, {"policy": label})
 
     def judge(self, candidate: Candidate, folder: Path, baseline: bytes) -> Outcome:
@@ -136,6 +139,12 @@ class Judge:
         measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=needs_work)
         self._check_fairness(grid, measured if needs_work else None)
+        if idled := measured.idling(_CANDIDATE, BASELINE, self._metric, self._names[0][1]):
+            raise InputError(
+                f"the candidate {idled[1].against('the baseline')}: {idled[1]}",
+                where=idled[0] if len(grid.workloads) > 1 else None,
+                hint=f"an idle cluster would win {self._metric.name}; do not hold back jobs that fit",
+            )
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
             raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
         values = {

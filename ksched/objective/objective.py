@@ -18,7 +18,8 @@ import cloudpickle
 from pydantic import ValidationError
 
 from ksched.errors import InputError
-from ksched.evaluation.run import checked_metrics, inline_experiment
+from ksched.evaluation.metrics import experiment_metrics, goal_of
+from ksched.evaluation.run import inline_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED
@@ -28,10 +29,12 @@ from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
-from ksched.report.analysis.primary import find_name
-from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
+from ksched.question import MEAN_WAIT, Workload, choose_question
+from ksched.report.analysis.primary import is_reference
+from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
+from ksched.traces.named_workloads import own_metric
 
 _SOURCE = "candidate.py"
 _MAX_COPIED = 4
@@ -49,7 +52,8 @@ class Objective:
     Args:
         workload: As for :func:`ksched.evaluate`.
         nodes: Likewise.
-        metric: The metric to optimize: a name, or a metric with a direction.
+        metric: The metric to optimize: a name, a reference, or a metric with a direction. The default is the first of
+            ``primary``; else idle capacity for a filled cluster, nodes in use for `huawei`, or mean JCT.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
         baseline: The policy whose work and quotas a candidate must match (default: the default profile).
         holdout: The number of last seeds that only :attr:`held_out` uses.
@@ -81,7 +85,7 @@ class Objective:
         workload: Any = None,
         *,
         nodes: Any = None,
-        metric: str | Metric = "job_completion_mean",
+        metric: str | Metric | None = None,
         metrics: Iterable[str | Metric | Function] = ("completed_jobs", "job_completion_mean", "job_wait_mean"),
         baseline: Any = None,
         holdout: int = 0,
@@ -96,19 +100,18 @@ class Objective:
         if not isinstance(metrics, Iterable):
             raise InputError("metrics= is a list of metrics", where=CALLER, hint="for none, pass metrics=[]")
         time_limit_s, memory = parse_time_limit(time_limit, CALLER), _memory_limit(memory_limit)
-        names, custom = _named([metric, *([metrics] if isinstance(metrics, str) else metrics)])
-        functions = [one for one in custom if not isinstance(one, str)]
+        given = [*([] if metric is None else [metric]), *([metrics] if isinstance(metrics, str) else metrics)]
+        texts, functions = _named(given)
         keys = {"name": "objective", **keys}
-        experiment = inline_experiment({"baseline": baseline}, workload, nodes, custom, Inputs(), keys, CALLER)
-        keys = experiment.document.data
-        known = checked_metrics(experiment, functions)
-        better = known[find_name(names[0], known, where=CALLER)[0]].better
-        if better == "none":
-            raise InputError(
-                f"the metric {names[0]!r} does not declare whether lower or higher is better",
-                where=CALLER,
-                hint='define it with @ksched.report.metric(..., better="lower") or "higher"',
-            )
+        experiment = inline_experiment({"baseline": baseline}, workload, nodes, (), Inputs(), keys, CALLER)
+        written = experiment.document.data
+        has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, texts))
+        has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
+        keys = _with_traces(written, partial(_prepared, data=data, keeps_decisions=has_own_metrics))
+        if metric is None:
+            texts.insert(0, _default_metric(keys))
+        experiment_metrics(experiment, functions, texts, CALLER)
+        better = goal_of(experiment, texts[0], functions, CALLER).better
         seeds = tuple(experiment.axis_values[SEED])
         if not isinstance(holdout, int) or not 0 <= holdout < len(seeds):
             raise InputError(
@@ -120,9 +123,9 @@ class Objective:
         self._held_out_seeds = seeds[len(seeds) - holdout :]
         self._set_up(
             Problem(
-                keys=_with_traces(keys, partial(_prepared, data=data, keeps_decisions=bool(custom))),
-                metric=names[0],
-                metrics=tuple(names[1:]),
+                keys=keys,
+                metric=texts[0],
+                metrics=tuple(texts[1:]),
                 functions=cloudpickle.dumps(functions),
                 seeds=seeds[: len(seeds) - holdout],
                 folder=Path.cwd(),
@@ -256,21 +259,39 @@ def _memory_limit(limit: str | int) -> int:
     return size
 
 
-def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[str | Metric]]:
-    """Return the name of each metric, and those that are not built in, as references or objects."""
-    built_in, names, custom = all_metrics(), [], dict[str, str | Metric]()
+def _named(metrics: list[str | Metric | Function]) -> tuple[list[str], list[Metric]]:
+    """Return the text that names each metric, and the objects among them that are not built in."""
+    built_in = all_metrics()
+    texts = []
+    custom = {}
     for given in metrics:
         if isinstance(given, str):
-            names.append(find_metric(given, where=CALLER).name if ":" in given else given)
-            if ":" in given:
-                custom[names[-1]] = given
+            texts.append(given)
         elif isinstance(given, Metric) and built_in.get(given.name) is given:
-            names.append(given.name)
+            texts.append(given.name)
         else:
             *_, added = all_metrics([given]).values()
-            names.append(added.name)
+            texts.append(added.name)
             custom[added.name] = added
-    return names, list(custom.values())
+    return texts, list(custom.values())
+
+
+def _default_metric(keys: dict[str, Any]) -> str:
+    """Return the metric of the experiment's question. Where jobs may queue, that is mean JCT, which includes waits."""
+    fragment = keys["trace"] if "trace" in keys else next(iter(keys["axes"]["trace"].values()))
+    workload = Workload()
+    with suppress(InputError, ValidationError):  # the workers report a mistake with its key
+        given = TraceFragment.model_validate(fragment)
+        mode = given.replay.mode
+        if given.path:
+            trace = load_trace(Path(given.path))
+            mode = mode or trace.manifest.replay_mode
+            workload = Workload(own_metric=own_metric(trace))
+        if mode == "inflate":
+            workload = Workload(filled=given.replay.resource or "gpu")
+    named = keys.get("primary", ())
+    metric = choose_question(named, workload).metrics[0]
+    return "job_completion_mean" if metric == MEAN_WAIT and not named else metric
 
 
 def _with_traces(keys: dict[str, Any], change: Callable[[dict[str, Any]], dict[str, Any]]) -> dict[str, Any]:

@@ -47,7 +47,8 @@ def load_summary(directory: Path) -> Printed | None:
 
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:
     """Test whether the report of an experiment depends on nothing but its results and ksched."""
-    return not experiment.get("metrics") and not importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)
+    has_own_metrics = experiment.get("metrics") or any(":" in str(name) for name in experiment.get("primary") or ())
+    return not has_own_metrics and not importlib.metadata.entry_points(group=ENTRY_POINT_GROUP)
 
 
 def _digest(directory: Path) -> str:

@@ -58,6 +58,8 @@ RUN_COLUMNS = (
 )
 """Columns beside the axes wherever runs are listed: no axis may be called so, but for ``kubernetes``, which says the
 same as the column."""
+SEPARATE_PERIOD = "separate period"
+"""The ``kind`` of a run's ``replicate`` under ``separate_periods``. The whole trace has the ``index`` 0."""
 FAILED = ".failed"
 State = Literal["done", "failed", "missing"]
 

@@ -107,6 +107,11 @@ class Feature(Generic[OptionsT]):
         self.options: OptionsT = getattr(setup.options, self.key) if self.key else self.default
 
     @property
+    def name(self) -> str:
+        """The name of its package."""
+        return type(self).__module__.split(".")[-2]
+
+    @property
     def is_enabled(self) -> bool:
         """Whether the feature takes part. No hook is called otherwise."""
         return bool(self.options != self.default)

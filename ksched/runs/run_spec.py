@@ -49,6 +49,7 @@ class TraceWindow(NamedTuple):
     begin_us: int
     end_us: int
     whole_hash: str
+    keeps_times: bool = False
 
 
 @dataclass(frozen=True)

@@ -63,7 +63,7 @@ def trace_of(spec: RunSpec) -> Trace:
         return kept
     content_hash = spec.trace["content_hash"] if window is None else window.whole_hash
     whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash)
-    return whole if window is None else _cut(whole, window.begin_us, window.end_us)
+    return whole if window is None else _cut(whole, window.begin_us, window.end_us, window.keeps_times)
 
 
 @lru_cache(maxsize=1)

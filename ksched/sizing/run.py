@@ -11,7 +11,8 @@ from typing import Any
 import ksched
 from ksched.common import limits
 from ksched.errors import InputError
-from ksched.evaluation.run import check_jobs, checked_metrics, inline_experiment
+from ksched.evaluation.metrics import experiment_metrics
+from ksched.evaluation.run import check_jobs, inline_experiment
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment, load_experiment, plain_keys, rewritten
@@ -119,7 +120,7 @@ def capacity(
         keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
         jobs = inputs.usable_jobs(jobs)
-    known = checked_metrics(experiment, functions)
+    known = experiment_metrics(experiment, functions).known
     texts = [target] if isinstance(target, str) else target or [ALL_PLACED]
     targets = [Target.parse(text, known) for text in texts]
     folder = Path(output) if output is not None else scratch_folder() / sha256(experiment.document.text)[:ID_LENGTH]

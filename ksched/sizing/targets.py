@@ -164,12 +164,12 @@ def measure(
         tables = RunTables(runs[policy])
         own = sample(tables)
         replicates += [sample(tables.of_window(cells[policy])) for _, cells in windows] or [own]
-        if seed == ALL_WINDOWS or not grid.resampled.get(workload):
+        if seed == ALL_WINDOWS or not grid.wholes.get(workload):
             replays.append(own)
             unserved += sample(tables.replay.of_window(whole_replay(tables.run))).unserved
             overall = {key: one.value for key, one in over_all_jobs(of_jobs, tables).items() if one.has_interval}
             wholes.append([overall.get((one.metric.name, one.part), math.nan) for one in targets])
-    replicates = replicates[1:] if grid.resampled.get(workload) else replicates
+    replicates = replicates[1:] if grid.wholes.get(workload) else replicates
     values = np.mean([(*one.values, one.wait) for one in replays], axis=0).tolist()
     for target, value in zip(targets, values, strict=False):
         if math.isnan(value) and not unserved:

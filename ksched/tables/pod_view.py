@@ -25,6 +25,7 @@ from ksched.objects.core.volumes import Volume
 from ksched.objects.gpu import device_indices
 from ksched.objects.job_identity import gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
+from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.resources import (
     held_nonzero_requests,
     held_nonzero_without_sidecars,
@@ -334,6 +335,17 @@ class PodView:
     def tolerations(self) -> tuple[Toleration, ...]:
         """spec.tolerations."""
         return self.info.tolerations
+
+    def prefers(self, key: str, value: str) -> bool:
+        """Return whether a term of the pod's preferred node affinity asks for this value of a node label."""
+        affinity = self.info.spec.affinity
+        if affinity is None or affinity.node_affinity is None:
+            return False
+        for term in affinity.node_affinity.preferred_during_scheduling_ignored_during_execution:
+            for wanted in term.preference.match_expressions if term.preference else ():
+                if wanted.key == key and requirement_matches(wanted.operator, wanted.values, value):
+                    return True
+        return False
 
     @property
     def host_ports(self) -> tuple[HostPort, ...]:

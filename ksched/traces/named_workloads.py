@@ -212,6 +212,12 @@ def named_workload_of(trace: Trace) -> NamedWorkload | None:
     return None
 
 
+def own_metric(trace: Trace) -> str:
+    """Return the metric that a named workload is made for; "" for any other trace."""
+    workload = named_workload_of(trace)
+    return "" if workload is None else workload.metric
+
+
 def has_synthetic_requests(trace: Trace) -> bool:
     """Return whether ksched made a trace's requested run times from its true ones."""
     is_generated = trace.manifest.importer == "ksched.traces.generate"

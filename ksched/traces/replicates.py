@@ -17,7 +17,7 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.edit.resampling import Unit, describe_parts
-from ksched.traces.edit.tables import time_of
+from ksched.traces.edit.tables import jobs_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.sources import load_trace
 from ksched.traces.times import first_submission
@@ -29,11 +29,19 @@ WARM_UP_SHARE = 0.25
 """The default warm-up of separate or sampled windows, as a share of a window."""
 _SEEDS_APART = 1_000_003
 RECORDED_SEED = 0
-"""The seed that selects a resampled trace itself."""
-FEWEST_PERIOD_JOBS = 200
-"""The shortest trace on which the error rate of periods was measured."""
+"""The seed that selects the trace itself, where the others select its draws or separate periods."""
 _SUGGESTED_WINDOWS = (8, 6, 4)
 _MIN_WINDOW_JOBS = 50
+
+
+class _Periods(NamedTuple):
+    """The usual number of periods, and the shortest trace on which their error rate was measured."""
+
+    number: int
+    fewest_jobs: int
+
+
+PERIODS = {"periods": _Periods(12, 200), "separate_periods": _Periods(8, 50)}
 
 
 def _microseconds(text: str) -> int:
@@ -55,6 +63,12 @@ class ReplicateOptions(Options):
         None,
         le=limits.AXIS_VALUES.maximum,
         description="replay the trace once, and test the difference over so many periods of equal length",
+    )
+    separate_periods: PositiveInt | None = Field(
+        None,
+        le=limits.AXIS_VALUES.maximum,
+        description="test a difference in placement over so many periods of equal length, each replayed by itself with "
+        "the jobs that run in it; the whole trace is replayed too, as seed 0, and gives the values",
     )
     draws: PositiveInt | None = Field(
         None,
@@ -86,14 +100,19 @@ class ReplicateOptions(Options):
         "only for traces that are too long to replay",
     )
 
+    @property
+    def period_count(self) -> int:
+        """The number of periods of either kind."""
+        return self.periods or self.separate_periods or 0
+
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        if sum(map(bool, (self.periods, self.draws, self.windows, self.starts))) != 1:
-            raise ValueError("give exactly one of 'periods', 'draws', 'windows' and 'starts'")
-        if self.periods and self.length is not None:
+        if sum(map(bool, (self.periods, self.separate_periods, self.draws, self.windows, self.starts))) != 1:
+            raise ValueError("give exactly one of 'periods', 'separate_periods', 'draws', 'windows' and 'starts'")
+        if self.period_count and self.length is not None:
             raise ValueError("'length' applies to windows; periods divide the whole trace")
-        if self.periods and self.separate:
-            raise ValueError("'separate' applies to windows; periods are always measured in one replay")
+        if self.period_count and self.separate:
+            raise ValueError("'separate' applies to windows; for periods, choose 'periods' or 'separate_periods'")
         if self.draws and self.length is not None:
             raise ValueError("'length' applies to windows; set the size of a draw under 'generate'")
         if self.resample and not self.draws:
@@ -159,8 +178,8 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
     if horizon_us is not None and (replayed := arrivals <= arrivals[0] + horizon_us).sum() < len(arrivals):
         arrivals, limit = arrivals[replayed], ", where the horizon ends the replay; raise it, or set separate: true"
     warm_up = None if options.warm_up is None else _microseconds(options.warm_up)
-    if options.periods:
-        return _equal_periods(arrivals, options.periods, warm_up or 0)
+    if options.period_count:
+        return _equal_periods(arrivals, options.period_count, warm_up or 0)
     if options.length is None:
         return _equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
     length = _microseconds(options.length)
@@ -232,8 +251,12 @@ def whole_window(trace: Trace, options: ReplicateOptions) -> Window:
     return window
 
 
-def cut_window(trace: Trace, begin: int, end: int) -> Trace:
-    """Keep what runs at ``begin`` or arrives before ``end`` (us), with times counted from ``begin``."""
+def cut_window(trace: Trace, begin: int, end: int, keeps_times: bool = False) -> Trace:
+    """Keep what runs at ``begin`` or arrives before ``end`` (us), with times counted from ``begin`` or as they are."""
+    if keeps_times:
+        edits = (*trace.manifest.edits, f"the jobs that run from {Window(0, begin, end).label}")
+        manifest = trace.manifest.model_copy(update={"edits": edits, "content_hash": None, "generator": None})
+        return Trace.from_tables(manifest, jobs_of_period(trace.tables(), begin, end), trace.where)
     return edit_trace(trace, TraceEdits.model_validate({"from": f"{begin}us", "to": f"{end}us"}))
 
 
@@ -243,11 +266,11 @@ def measured_interval(cut: Trace, window: Window) -> tuple[int, int]:
     return max(window.start - zero, 0), window.end - zero
 
 
-def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False, periods: int = 0) -> dict[str, Any] | None:
+def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> dict[str, Any] | None:
     """Choose ``replicates`` for a timed replay; None if the trace has few jobs, or few distinct arrival times.
 
-    A generated trace gets ``draws``. A recorded one gets ``periods`` if it is long enough, or else ``draws`` with
-    ``resample``. Others get windows.
+    A generated trace gets ``draws``. A recorded one gets the key ``method`` if it is long enough. Periods of either
+    kind fall back to draws, and draws to windows.
     """
     config = generator_of(trace)
     with suppress(InputError):
@@ -255,11 +278,11 @@ def suggest_replicates(trace: Trace, draws: int, *, resample: bool = False, peri
             for draw in range(1, draws + 1):  # a draw can fail to meet the load target
                 build_trace(generated_source(config, draw), "", None)
             return {"draws": draws}
-    if periods and trace.workloads.num_rows >= FEWEST_PERIOD_JOBS:
+    if method in PERIODS and trace.workloads.num_rows >= PERIODS[method].fewest_jobs:
         with suppress(InputError):
-            choose_windows(trace, ReplicateOptions(periods=periods))
-            return {"periods": periods}
-    if draws and resample and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
+            choose_windows(trace, ReplicateOptions(periods=PERIODS[method].number))
+            return {method: PERIODS[method].number}
+    if draws and method != "windows" and trace.workloads.num_rows >= _MIN_WINDOW_JOBS:
         with suppress(InputError):
             describe_parts(trace.tables(), "days")
             return {"draws": draws} if config is None else {"draws": draws, "resample": "days"}

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.common.encoding import printable
 from ksched.errors import InputError
+from ksched.evaluation.metrics import experiment_metrics, goal_of, require_values
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.file import SEED, Experiment, load_experiment
 from ksched.experiments.plan import Plan, PlannedRun, make_plan
@@ -23,12 +24,14 @@ from ksched.experiments.tune_keys import TuneKeys
 from ksched.report.analysis.comparison import compare
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Values
-from ksched.report.analysis.primary import Key, find_name
+from ksched.report.analysis.primary import Key
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import first_shortfall
 from ksched.report.data.opening import open_results
-from ksched.report.metrics.registry import Metric, all_metrics, find_metric
+from ksched.report.data.windows import PERIOD
+from ksched.report.metrics.registry import Metric
 from ksched.report.page.record_check import mismatch_sentence, record_sentences
+from ksched.result_directory.layout import SEPARATE_PERIOD
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
 from ksched.traces.replicates import build_trace
@@ -193,6 +196,8 @@ class _Tuning:
             evaluation_plan = make_plan(replace(self.experiment, axes=axes), data=self.data)
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
         training = self._training_plan({"first": first})
+        for goal in self.goals:
+            require_values(training, [_goal_name(goal)], self.experiment.document.where(("tune", "goal")))
         where = self.experiment.document.where(("tune", "train"))
         if _samples(training) & _samples(evaluation_plan):
             raise InputError(
@@ -284,6 +289,8 @@ class _Tuning:
                 measured.credited(name, baseline, self.metrics[goal], part) for goal, part in self.goals
             )
             _, gap = first_shortfall(work[name], work[baseline]) or ("", None)
+            idled = (measured.idling(name, baseline, self.metrics[goal], part) for goal, part in self.goals)
+            gap = gap or next((shortfall for _, shortfall in filter(None, idled)), None)
             violation = gap if isinstance(gap, Violation) else None
             found.append(Trial(number, values, differences, gap is not None, work[name], violation))
         return found
@@ -314,20 +321,11 @@ class _Tuning:
 def _goals(experiment: Experiment, keys: TuneKeys) -> tuple[dict[str, Metric], list[Key]]:
     """Return all metrics and the goals; raise InputError for a goal that is unknown or has no direction."""
     document = experiment.document
-    where = document.where(("metrics",))
-    known = all_metrics(
-        [find_metric(str(one), base=experiment.folder, where=where) for one in document.data.get("metrics", ())]
-    )
-    goals = []
-    for number, name in enumerate(keys.goal):
-        at = ("tune", "goal", number) if isinstance(document.data["tune"]["goal"], list) else ("tune", "goal")
-        metric, part = find_name(name, known, where=document.where(at))
-        if known[metric].better == "none":
-            raise InputError(
-                f"the metric {metric!r} does not declare whether lower or higher is better", where=document.where(at)
-            )
-        goals.append((metric, part))
-    return known, goals
+    is_list = isinstance(document.data["tune"]["goal"], list)
+    for number, text in enumerate(keys.goal):
+        goal_of(experiment, text, (), document.where(("tune", "goal", number) if is_list else ("tune", "goal")))
+    known, names = experiment_metrics(experiment, named=keys.goal, where=document.where(("tune", "goal")))
+    return known, [(name, part) for name, _, part in (text.partition(".") for text in names)]
 
 
 def _extremes(keys: TuneKeys) -> list[dict[str, Any]]:
@@ -355,7 +353,7 @@ def _runs_on_training_trace(evaluation: Plan, training: Plan) -> list[PlannedRun
 
     def gives_verdict(spec: RunSpec) -> bool:
         replicate = spec.config.get("replicate", {})
-        return "resampled" in replicate or replicate.get("kind") == "period"
+        return "resampled" in replicate or replicate.get("kind") in (PERIOD, SEPARATE_PERIOD)
 
     return [run for run in evaluation.runs if gives_verdict(run.spec) and is_seen(_undrawn(run.spec))]
 

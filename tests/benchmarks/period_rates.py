@@ -18,8 +18,8 @@ import pandas as pd
 import ksched
 from ksched.common.significance import SIGNIFICANT
 from ksched.evaluation.pilot import why_periods_fail
+from ksched.question import PERIOD_METRICS
 from ksched.report.analysis.comparison import pairs_and_estimates
-from ksched.report.analysis.periods import TESTED_METRICS
 from ksched.report.metrics.registry import all_metrics
 from tests.benchmarks.verdict_rates import REPLAY, Heads, Tails, job_table
 
@@ -43,7 +43,7 @@ def verdicts(trace, replicates):
     with tempfile.TemporaryDirectory() as folder:
         ksched.evaluate(policies, trace, output=folder, **options)
         results = ksched.open_results(folder)
-        _, estimates = pairs_and_estimates(results, {name: all_metrics()[name] for name in TESTED_METRICS})
+        _, estimates = pairs_and_estimates(results, {name: all_metrics()[name] for name in PERIOD_METRICS})
         by_metric = {key[2]: estimate for key, estimate in estimates.items()}
         if not by_metric["job_wait_mean"].found.difference:
             return None
@@ -85,7 +85,7 @@ def main(samples, *, falls_back):
         rows += procedure(trace, falls_back=falls_back)
         if sample % 10 == 9:
             methods = pd.DataFrame(rows).groupby("method")
-            shares = 100 * methods[list(TESTED_METRICS)].mean()
+            shares = 100 * methods[list(PERIOD_METRICS)].mean()
             print(f"after {sample + 1}:", shares.assign(samples=methods.size()).T.round(1), sep="\n", flush=True)
 
 

@@ -11,6 +11,7 @@ from ksched.common.nouns import count
 from ksched.features.consolidation.reasons import Reason, explain_reasons
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Cell, Matrix, Section
@@ -87,6 +88,10 @@ METRICS = (
     services_on_one_node,
     services_in_one_zone,
 )
+_NEED = feature_need(
+    "consolidation", "a snapshot of a Kubernetes cluster", "compare on the output of `ksched snapshot`"
+)
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 LEADING_METRICS = ("nodes_freed", "pending_replicas", "service_node_share", "service_zone_share")
 TERMS = {
     "nodes_freed": "nodes freed",

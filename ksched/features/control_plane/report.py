@@ -22,6 +22,7 @@ from ksched.report.charts.spec import (
 )
 from ksched.report.data.columns import read_tables
 from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import REDUCED, Metric, metric
 from ksched.report.page.headlines import ordered
 from ksched.report.page.numbers import change, listed, scale
@@ -109,6 +110,8 @@ def etcd_write_mean(run: RunTables) -> float:
 TERMS = {"api_requests": "API requests", "etcd_write_mean": "mean etcd write latency"}
 SUMMARY_METRICS = ("startup_mean",)
 METRICS = (*map(_of_starts, _STATISTICS), *map(_of_phases, _STATISTICS), api_requests, etcd_write_mean)
+_NEED = feature_need("control_plane", "a control plane with latencies or faults", "set `cluster: {preset: realistic}`")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""

@@ -9,6 +9,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
 
@@ -44,6 +45,8 @@ def control_plane_down(run: RunTables) -> float:
 
 TERMS = {"control_plane_down": "control-plane downtime"}
 METRICS = (control_plane_down,)
+_NEED = feature_need("faults", "faults", "set the key `faults` in an experiment file")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 MOST_FAULTS = 100
 """Maximum number of faults marked in a chart; the longest are kept."""

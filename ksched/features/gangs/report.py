@@ -18,6 +18,7 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import TIMED, trace_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Section, metric_table
@@ -93,6 +94,8 @@ METRICS = (
     groups_in_part,
     groups_never_complete,
 )
+_GANGS = trace_need("gangs", "import jobs of several pods with --gangs", "gangs")
+NEEDS = {one.name: (_GANGS, TIMED) for one in METRICS}
 
 
 PHASES = ("no pod has a node", "some have, and wait for the others", "enough have, and start")

@@ -6,6 +6,7 @@ import math
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
 
@@ -34,6 +35,8 @@ def _count(run: RunTables, action: str) -> float:
 
 
 METRICS = (job_suspensions, job_migrations, job_resizes)
+_NEED = feature_need("job_policy", "a job policy", "compare a policy that has the hook `plan_jobs`")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 
 def section(comparison: Comparison, workload: str) -> Section | None:

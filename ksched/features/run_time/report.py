@@ -6,6 +6,7 @@ import math
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import REDUCED, metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
@@ -45,6 +46,8 @@ TERMS = {
     "run_time_factor": "actual over nominal run time",
 }
 METRICS = (interference_mean, interference_p99, run_time_factor)
+_NEED = feature_need("run_time", "a run-time model", "set the key `run_time` in an experiment file")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 
 def section(comparison: Comparison, workload: str) -> Section:

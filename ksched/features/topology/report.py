@@ -6,6 +6,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, part_table
 
@@ -73,6 +74,8 @@ TERMS = {
     "empty_domains": "empty domains",
 }
 METRICS = (domains_spanned, gangs_in_one_domain, empty_domains)
+_NEED = feature_need("topology", "topology levels", "set the key `topology` in an experiment file")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 
 def section(comparison: Comparison, workload: str) -> Section:

@@ -10,6 +10,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, over_time, ratio
@@ -81,6 +82,8 @@ TERMS = {
 }
 SUMMARY_METRICS = ("lost_requests", "traffic_between_zones")
 METRICS = (lost_requests, request_latency_mean, request_latency_p99, traffic_between_nodes, traffic_between_zones)
+_NEED = feature_need("traffic", "requests to Services", "set the key `traffic` in an experiment file")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 
 CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")

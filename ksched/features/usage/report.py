@@ -12,6 +12,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
@@ -27,7 +28,7 @@ def used(run: RunTables) -> Mapping[str, float]:
     return {part: value for part, value in found.items() if not math.isnan(value)}
 
 
-@metric("overloaded_time", title="Time that nodes are overloaded", unit="%", better="lower")
+@metric("overloaded_time", title="Time that nodes are overloaded", unit="%", better="lower", covers="run")
 def overloaded_time(run: RunTables) -> float:
     """Share of node time in which CPU demand exceeded capacity. Requires `usage`."""
     return _time_mean(run, "overloaded")
@@ -47,6 +48,8 @@ def _time_mean(run: RunTables, column: str) -> float:
 
 TERMS = {"used": "actual {part} usage", "overloaded_time": "CPU overload time"}
 METRICS = (used, overloaded_time)
+_NEED = feature_need("usage", "resource usage", "set the key `usage` in an experiment file")
+NEEDS = {one.name: (_NEED,) for one in METRICS}
 
 USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")
 """Panels of the chart of usage."""

@@ -125,13 +125,15 @@ class Profile:
             "pluginConfig": [
                 {"name": plugin.name, "args": _args_of(plugin, self.args.get(plugin.name), version)}
                 for plugin in self.plugins()
-                if getattr(plugin.cls, "Args", None)
+                if getattr(plugin.cls, "Args", None) or self.args.get(plugin.name)
             ],
         }
 
 
 def _args_of(plugin: PluginClass, args: Mapping[str, Any] | None, version: Version) -> dict[str, Any]:
-    model = plugin.cls.Args  # type: ignore[attr-defined]
+    model = registry.args_model(plugin.cls)
+    if model is None:  # creating the plugin reports that
+        return dict(args or {})
     dumped: dict[str, Any] = model.model_validate(dict(args or {})).model_dump(mode="json", by_alias=True)
     return {key: value for key, value in dumped.items() if key not in version.not_yet.get(plugin.name, ())}
 
@@ -258,10 +260,10 @@ def _check_args(profile: Profile, spec: ProfileSpec, document: Document, index: 
     plugins = {name: plugin for plugin in profile.plugins() for name in (plugin.name, plugin.reference)}
     for number, entry in enumerate(spec.plugin_config):
         plugin = plugins.get(entry.name)
-        if plugin is not None and entry.args and getattr(plugin.cls, "Args", None):
+        if plugin is not None and entry.args and (model := registry.args_model(plugin.cls)):
             at = ("profiles", index, "pluginConfig", number, "args")
             written = document.part(entry.args, at, f"pluginConfig args of {plugin.name}")
-            validated(plugin.cls.Args, written, strict=True)  # type: ignore[attr-defined]
+            validated(model, written, strict=True)
             check_files(plugin.cls, written, base)
 
 

@@ -12,7 +12,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from pydantic import BaseModel
+from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from ksched.common.nouns import did_you_mean
 from ksched.documents import Document, validated
@@ -84,12 +84,18 @@ class PluginClass:
 
         ``features`` (default: of the default version) reaches plugins whose constructor has a parameter of that name.
         """
-        model = getattr(self.cls, "Args", None)
+        model = args_model(self.cls)
         if model is None and args:
             raise InputError(f"plugin {self.name} takes no arguments, got {', '.join(sorted(args))}", where=where)
         written = Document(dict(args or {}), where or f"args of {self.name}")
-        given = () if model is None else (validated(model, written, strict=True),)
-        wanted = {"features": features or DEFAULT.features} if _takes_features(self.cls) else {}
+        given: tuple[BaseModel, ...] = ()
+        wanted: dict[str, Any] = {}
+        if getattr(self.cls, "Args", None) is not None:
+            given = (validated(self.cls.Args, written, strict=True),)  # type: ignore[attr-defined]
+        elif model is not None:
+            wanted = validated(model, written, strict=True).model_dump(by_alias=True, exclude_unset=True)
+        if _takes_features(self.cls):
+            wanted["features"] = features or DEFAULT.features
         try:
             return self.cls(*given, **wanted)
         except KschedError:
@@ -98,8 +104,27 @@ class PluginClass:
             raise PluginError(
                 f"plugin {self.name}: the constructor raised {type(error).__name__}: {error}",
                 where=self.reference,
-                hint="the constructor receives an Args instance if the plugin defines Args, and otherwise no arguments",
+                hint="the constructor receives an Args instance if the plugin defines Args; otherwise give its parameters "
+                "defaults",
             ) from error
+
+
+def args_model(cls: type) -> type[BaseModel] | None:
+    """Return the model of a plugin's arguments: its ``Args``, or else that of its constructor's simple parameters."""
+    return getattr(cls, "Args", None) or _keyword_model(cls)
+
+
+@weak_cache
+def _keyword_model(cls: type) -> type[BaseModel] | None:
+    """Model the constructor's parameters whose default is a number, a text or a flag; None if there are none."""
+    kinds = {bool: bool, int: int | float, float: float, str: str}
+    fields: dict[str, Any] = {}
+    for name, parameter in inspect.signature(cls).parameters.items():
+        if type(parameter.default) in kinds and parameter.kind is not parameter.POSITIONAL_ONLY:
+            # A name such as `copy` or `_x` cannot be that of a field.
+            fields[f"argument_{name}"] = (kinds[type(parameter.default)], Field(parameter.default, alias=name))
+    config = ConfigDict(frozen=True, extra="forbid")
+    return create_model(f"{cls.__name__}Args", __config__=config, **fields) if fields else None
 
 
 @weak_cache

@@ -20,9 +20,11 @@ from ksched.report.analysis.diagnosis import (
     fingerprint,
     last_nodes,
     placed_nothing,
+    waiting_share,
     workload_profile,
 )
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.analysis.work import Work, WorkMeter
@@ -67,6 +69,9 @@ class Collected:
     """(policy, workload) -> why no run of them placed any pod."""
     work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
     """(policy, workload) -> seed -> the work that the run did."""
+    loads: Loads = field(default_factory=Loads)
+    waiting_shares: list[float] = field(default_factory=list)
+    """The share of the jobs that waited, in each replay."""
     profiles: dict[str, list[WorkloadProfile]] = field(default_factory=dict)
     replicate_kinds: dict[str, str] = field(default_factory=dict)
     tables: dict[str, RunTables] = field(default_factory=dict)
@@ -118,15 +123,18 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                 if workload in grid.periodic:
                     periods = grid.runs_of(workload, policy)
                     collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
+                collected.loads.add(workload, policy, first, stored, known.values())
                 meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
                 pods_read += len(stored.pods) + _RUN_OVERHEAD
                 if pods_read <= RETAINED_PODS:
                     collected.tables[stored.run.run_id] = stored
+                if first == ALL_WINDOWS or not grid.wholes.get(workload):
+                    collected.waiting_shares.append(waiting_share(stored.replay))
                 if placed_nothing(stored):
                     collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
-            if diagnose and references and (first == ALL_WINDOWS or not grid.resampled.get(workload)):
+            if diagnose and references and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
                 collected.fingerprints[workload] += (fingerprint(references[first]),)
                 collected.profiles.setdefault(workload, []).append(workload_profile(references[first]))
             for policy, work in meter.measure().items():

@@ -20,6 +20,7 @@ import pandas as pd
 
 from ksched.common.significance import SIGNIFICANT
 from ksched.errors import PluginError
+from ksched.question import FEW_WAITING, Question
 from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
@@ -35,17 +36,16 @@ from ksched.report.analysis.estimates import (
     why_parts_give_no_test,
 )
 from ksched.report.analysis.grid import Grid, baseline_of, joined
+from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.periods import PeriodWaits
 from ksched.report.analysis.primary import (
     Key,
-    asked_about,
     by_pressure,
-    declared_primary,
     default_primary,
-    find_name,
-    idle_capacity,
     leading_metrics,
+    metrics_of,
     named_primary,
+    question_of,
 )
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.rules import difference_in_rules
@@ -58,7 +58,7 @@ from ksched.report.analysis.work import (
 )
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
-from ksched.report.metrics.registry import Function, Metric, metrics_of
+from ksched.report.metrics.registry import Function, Metric
 from ksched.report.page.numbers import change
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange
@@ -124,17 +124,20 @@ class Comparison:
         failed_metrics: The first failure of each omitted metric.
         primary: The (metric, part) that are tested.
         declared: Whether the experiment chose them.
+        question: The metrics that answer the comparison, as the experiment or else the workload chose them.
         cells: The axes of each (policy, workload), without the seed.
         refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
         work: The work done, by (policy, workload) and seed.
         profiles: Each workload's size and load in each of the baseline's runs.
-        replicate_kinds: "period", "window" or "draw" for each workload that the seed selects.
+        replicate_kinds: "period", "separate period", "window" or "draw" for each workload that the seed selects.
         variants: The axes whose values make variants of policies.
         continuous: The workloads whose pairs are windows of one replay per policy. ``frame``, ``mean``, ``summary`` and
             ``per_replay`` then hold the value of all windows measured together. Periods are such windows.
         resampled: The workloads whose pairs are draws of a recorded trace, with "days" or "users". These then hold
             the values of the trace itself. ``typical*`` is its own change, with a bootstrap interval; the other
             intervals and tests are NaN, and the counts of draws are no evidence.
+        separate: The workloads whose pairs are separate periods. The values are those of the whole trace, and
+            ``typical*`` is the change in a period.
 
     Examples:
         >>> comparison = ksched.compare(ksched.open_results("results/example"))
@@ -173,6 +176,14 @@ class Comparison:
     resampled: Mapping[str, str] = field(default_factory=dict)
     _times_by_period: Mapping[tuple[str, str], Floats] = field(default_factory=dict, repr=False, compare=False)
     _period_waits: Mapping[tuple[str, str], PeriodWaits] = field(default_factory=dict, repr=False, compare=False)
+    separate: frozenset[str] = frozenset()
+    question: Question = field(default_factory=Question)
+    _loads: Loads = field(default_factory=Loads, repr=False, compare=False)
+
+    @property
+    def of_whole_replays(self) -> set[str]:
+        """The workloads whose values are those of one replay per policy, and not means over replicates."""
+        return {*self.continuous, *self.resampled, *self.separate}
 
     @property
     def per_replay(self) -> pd.DataFrame:
@@ -228,6 +239,16 @@ class Comparison:
     def shortfalls(self, policy: str, workload: str) -> dict[str, Gap]:
         """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any bars a win."""
         return gaps_to_others(policy, {name: self.work.get((name, workload), {}) for name in self.policies})
+
+    def idling(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Gap]:
+        """Map each policy that this one may beat in a metric only by leaving the cluster idle to the missing work."""
+        own = self.mean(policy, workload, metric, part)
+        gaps: dict[str, Gap] = {}
+        for other in (other for other in self.policies if other != policy):
+            values = {policy: own, other: self.mean(other, workload, metric, part)}
+            if gap := self._loads.shortfall(workload, self.metrics[metric], values):
+                gaps[other] = gap
+        return gaps
 
     @cached_property
     def _rows(self) -> dict[tuple[str, str, str, str], dict[str, Any]]:
@@ -335,7 +356,7 @@ def compare(
         results: Results from :func:`ksched.open_results`.
         baseline: A policy's name, or axis -> value name. Defaults to the experiment's, else its first policy.
         metrics: Metrics to add to the built-in, installed and declared ones.
-        primary: Names of the metrics tested as one family. Defaults to the experiment's, else ``default_primary``.
+        primary: Names of the metrics tested as one family. Defaults to the experiment's, else the workload's.
 
     Returns:
         The comparison. A metric that fails on a run is omitted and listed in its ``failed_metrics``.
@@ -350,17 +371,15 @@ def compare(
     """
     reference = baseline_of(results, baseline)
     grid = Grid(results, reference)
-    everything = metrics_of(results, metrics)
-    declared = list(primary) if primary is not None else declared_primary(results)
-    for name in declared:
-        find_name(name, everything, where=results.where("primary"))
+    everything, declared = metrics_of(results, metrics, primary)
     collected = collect(grid, everything)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
     parts = _parts(collected, known)
     pairs = _pairs(grid, known, parts, collected)
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
-    family = _family(results, grid, everything, parts, per_replay, declared)
+    question = question_of(results, declared, has_waits=max(collected.waiting_shares, default=0) >= FEW_WAITING)
+    family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     estimates = _estimates(grid, known, pairs, collected)
     return Comparison(
         results=results,
@@ -368,7 +387,7 @@ def compare(
         baseline=grid.baseline,
         policies=grid.policies,
         workloads=grid.workloads,
-        seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.resampled),
+        seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.wholes),
         metrics=known,
         frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates),
         pairs=pairs,
@@ -391,9 +410,12 @@ def compare(
         _per_replay=per_replay,
         continuous=grid.continuous,
         variants=grid.variants,
-        resampled={w: grid.replicate(w)["resampled"] for w in grid.resampled},
+        resampled={w: grid.replicate(w)["resampled"] for w in grid.workloads if w in grid.resampled},
         _times_by_period=collected.times_by_period,
         _period_waits=collected.period_waits,
+        separate=grid.separate,
+        question=question,
+        _loads=collected.loads,
     )
 
 
@@ -412,11 +434,11 @@ def change_between(comparison: Comparison, workload: str, key: Key, policy: str,
     grid = comparison._grid
     if grid is not None and workload in grid.resampled:
         objection = trace_objection(grid, comparison._times_by_period, metric, workload, (policy, rival))
-        has_own_replays = {comparison.baseline, policy, rival} <= grid.resampled[workload].keys()
+        has_own_replays = {comparison.baseline, policy, rival} <= grid.wholes[workload].keys()
         if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
             return TypicalChange()
         return trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
-    if grid is not None and workload in grid.continuous:
+    if grid is not None and workload in grid.continuous | grid.separate:
         obstacle = why_parts_give_no_test(grid, comparison._period_waits, metric, workload, (policy, rival))
         if obstacle or grid.is_tuned(workload, policy) or grid.is_tuned(workload, rival):
             return TypicalChange()
@@ -443,18 +465,21 @@ def _family(
     known: Mapping[str, Metric],
     parts: Mapping[str, Sequence[str]],
     per_run: pd.DataFrame,
-    declared: Sequence[str],
+    question: Question,
+    *,
+    is_declared: bool,
 ) -> list[Key]:
     """Return the primary metrics that have a value in some run, the most important first."""
     rows = per_run.dropna(subset=["value"])
     defined = set(zip(rows["metric"], rows["part"], strict=True))
-    if declared:
-        family = named_primary(declared, known, parts, where=results.where("primary"))
+    if is_declared:
+        family = named_primary(question.metrics, known, parts, where=results.where("primary"))
     else:
         timed = any(run.pending_time_meaningful for run in results.finished)
         usual = default_primary(by_pressure(per_run, grid.baseline), timed=timed)
-        family = [*asked_about(results.experiment), *idle_capacity(results), *(leading_metrics(defined) or usual)]
-    return [key for key in family if key in defined]
+        asked = [(name, part) for name, _, part in (text.partition(".") for text in question.metrics)]
+        family = [*asked, *(leading_metrics(defined) or usual)]
+    return [key for key in dict.fromkeys(family) if key in defined]
 
 
 def _parts(collected: Collected, known: Mapping[str, Metric]) -> dict[str, list[str]]:
@@ -491,8 +516,8 @@ def _per_run(known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], co
 
 
 def _of_replays(values: pd.DataFrame, grid: Grid) -> pd.DataFrame:
-    """Keep one row per stored run: that of all windows of a replay, and of a resampled trace that of the trace."""
-    pooled = [*grid.continuous, *(workload for workload, runs in grid.resampled.items() if runs)]
+    """Keep one row per stored run: that of all windows of a replay, or of a trace beside its replicates."""
+    pooled = [*grid.continuous, *(workload for workload, runs in grid.wholes.items() if runs)]
     return values[~values["workload"].isin(pooled) | (values["seed"] == ALL_WINDOWS)].reset_index(drop=True)
 
 
@@ -548,11 +573,13 @@ def _frame(
         families.setdefault((policy, workload), []).append(row)
     for family in families.values():
         _correct(family)
-        _mark_incomparable(family, collected, baseline)
+        _mark_incomparable(family, known, collected, baseline)
     return pd.DataFrame([row for family in families.values() for row in family], columns=COLUMNS)
 
 
-def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, baseline: str) -> None:
+def _mark_incomparable(
+    family: Sequence[dict[str, Any]], known: Mapping[str, Metric], collected: Collected, baseline: str
+) -> None:
     """Withdraw the verdict from differences that favour the side that did less work, or arose under unequal rules."""
     policy, workload = family[0]["policy"], family[0]["workload"]
     own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
@@ -564,8 +591,11 @@ def _mark_incomparable(family: Sequence[dict[str, Any]], collected: Collected, b
             row["verdict"] = INCOMPARABLE if row["family"] == PRIMARY else row["verdict"]
             continue
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
-        row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gaps[favoured] is None
-        if not row["comparable"] and (gap := gaps[favoured]):
+        values = {policy: row["value"], baseline: row["baseline"]}
+        favoured_first = {favoured: values[favoured]} | values
+        gap = gaps[favoured] or collected.loads.shortfall(workload, known[row["metric"]], favoured_first)
+        row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
+        if not row["comparable"] and gap:
             row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))
             if row["verdict"] in ("better", "worse"):
                 row["verdict"] = INCOMPARABLE

@@ -15,6 +15,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.report.analysis.unmeasured import has_horizon
 from ksched.report.data.job_classes import seconds
 from ksched.report.data.occupancy import REQUEST, mean_capacity
 from ksched.report.data.results import REPLICA_KEY, Results, Run, RunTables, last_attempts
@@ -191,6 +192,13 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
         for resource, capacity in mean_capacity(run).items()
     }
     return WorkloadProfile(len(run.job_records), len(replicas), run.nodes["node"].nunique(), span, load, immediate)
+
+
+def waiting_share(run: RunTables) -> float:
+    """Return the share of a run's jobs that waited. Without a horizon, one that never started fits nowhere."""
+    jobs = run.job_records
+    counts = jobs["t_start_us"].notna() | has_horizon(run)
+    return float((counts & (jobs["wait_s"] > 0)).mean()) if len(jobs) else 0.0
 
 
 def is_synthetic(results: Results, run: Run) -> bool | None:

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from ksched.common.significance import fewest_replicates
+from ksched.question import SEPARATE_PERIOD_METRICS
 from ksched.report import statistics
 from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
@@ -120,8 +121,10 @@ def estimate(
     def over_all_jobs(pairs: Sequence[str]) -> unmeasured.Check | None:
         return unmeasured.check(*(collected.overall_of(workload, pairs, side, metric.name, part) for side in sides))
 
-    if workload in grid.continuous:
+    if workload in grid.continuous | grid.separate:
         obstacle = why_parts_give_no_test(grid, collected.period_waits, metric, workload, sides)
+        if obstacle == NO_OWN_REPLAY and np.isfinite(values - baseline).any():
+            on_trace = (float(np.nanmean(values)), float(np.nanmean(baseline)))
         result = replace(_of_one_replay(on_trace, typical, obstacle), whole=over_all_jobs([ALL_WINDOWS]))
         objection = OPPOSITE_REPLAY if np.sign(result.found.difference) != np.sign(typical.estimate) else ""
         if any(grid.is_tuned(workload, side) for side in sides):
@@ -166,8 +169,12 @@ def why_parts_give_no_test(
     sides: Sequence[str],
 ) -> str:
     """Say why the windows or periods of two policies' replays cannot test a metric; "" if they can."""
+    if workload in grid.separate and not grid.wholes[workload].keys() >= set(sides):
+        return NO_OWN_REPLAY
     if len(grid.of(workload)) == 1:
         return statistics.SINGLE
+    if workload in grid.separate:
+        return "" if metric.name in SEPARATE_PERIOD_METRICS else periods.UNTESTED_METRIC
     if workload not in grid.periodic:
         return WINDOWS
     return periods.why_no_test(metric.name, [period_waits[workload, side] for side in sides])

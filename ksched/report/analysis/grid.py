@@ -9,6 +9,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, natural_key
 from ksched.report.data.windows import ALL_WINDOWS, PERIOD, pool_windows
+from ksched.result_directory.layout import SEPARATE_PERIOD
 
 
 def baseline_of(results: Results, given: str | Mapping[str, str] | None) -> dict[str, str]:
@@ -51,7 +52,9 @@ class Grid:
             policies that use them; the baseline has their first values.
         continuous: The workloads whose pairs are windows of one replay per policy.
         periodic: Those of them whose windows are periods.
-        resampled: The workloads whose pairs are draws of a recorded trace, each with the trace's own run by policy.
+        wholes: The workloads whose pairs are parts or draws of a recorded trace, with its own run by policy.
+        resampled: Those of them whose pairs are draws.
+        separate: Those of them whose pairs are separate periods.
         tuned_runs: The IDs of the runs whose policy was tuned on their recorded trace.
     """
 
@@ -66,7 +69,7 @@ class Grid:
         rest = [name for name in axes if name not in compared and name != SEED_AXIS]
         self._shown = [name for name in rest if len(axes[name]) > 1] or [n for n in rest if n == "trace"]
         self.pairs: dict[str, dict[str, dict[str, Run]]] = {}
-        self.resampled: dict[str, dict[str, Run]] = {}
+        self.wholes: dict[str, dict[str, Run]] = {}
         self.cells: dict[tuple[str, str], dict[str, str]] = {}
         policies: dict[str, tuple[Any, ...]] = {}
         order: dict[str, tuple[Any, ...]] = {}
@@ -78,13 +81,16 @@ class Grid:
             self.cells[policy, workload] = {name: value for name, value in run.axes.items() if name in named}
             order[workload] = _rank(run.axes, self._shown, axes)
             pair = run.axes.get(SEED_AXIS, str(run.seed))
-            itself = self.resampled.setdefault(workload, {}) if run.replicate.get("resampled") else None
+            has_whole = run.replicate.get("resampled") or run.replicate.get("kind") == SEPARATE_PERIOD
+            itself = self.wholes.setdefault(workload, {}) if has_whole else None
             if itself is not None and not run.replicate["index"]:
                 itself[policy] = run
             else:
                 self.pairs.setdefault(workload, {}).setdefault(pair, {})[policy] = run
-        for workload in self.resampled.keys() - self.pairs.keys():  # without draws, the trace is the only replicate
-            self.pairs[workload] = {"0": self.resampled.pop(workload)}
+        for workload in self.wholes.keys() - self.pairs.keys():  # without others, the trace is the only replicate
+            self.pairs[workload] = {"0": self.wholes.pop(workload)}
+        self.separate = frozenset(name for name in self.wholes if self.replicate(name)["kind"] == SEPARATE_PERIOD)
+        self.resampled = frozenset(self.wholes) - self.separate
         self.continuous = frozenset(
             workload
             for workload, pairs in self.pairs.items()
@@ -106,12 +112,12 @@ class Grid:
     def replays(self, workload: str, *, windows: bool = True) -> list[dict[str, dict[str, Run]]]:
         """Group a workload's pairs (pair -> policy -> run) by the stored runs that they measure.
 
-        The windows of a replay form one group, whose first pair, ALL_WINDOWS, measures them together. A resampled
-        trace's own runs are a first group with that pair. Without ``windows``, there are only these pairs.
+        The windows of a replay form one group, whose first pair, ALL_WINDOWS, measures them together. The runs in
+        ``wholes`` are a first group with that pair. Without ``windows``, there are only these pairs.
         """
         pairs = dict(self.of(workload))
         if workload not in self.continuous:
-            itself = [{ALL_WINDOWS: runs}] if (runs := self.resampled.get(workload)) else []
+            itself = [{ALL_WINDOWS: runs}] if (runs := self.wholes.get(workload)) else []
             return itself if itself and not windows else [*itself, *({pair: runs} for pair, runs in pairs.items())]
         policies = next(iter(pairs.values()))
         group = {ALL_WINDOWS: {p: pool_windows([runs[p] for runs in pairs.values() if p in runs]) for p in policies}}

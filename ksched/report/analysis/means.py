@@ -10,8 +10,9 @@ from statistics import fmean
 from typing import NamedTuple
 
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.idling import Loads
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
-from ksched.report.analysis.work import Gap, Work, WorkMeter, gaps_to_others
+from ksched.report.analysis.work import Gap, Shortfall, Work, WorkMeter, gaps_to_others
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric
 
@@ -38,6 +39,7 @@ class Values:
         self.by_window: dict[Key, dict[str, float]] = {}
         self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
+        self._loads = Loads()
         self._meters: dict[tuple[str, str], WorkMeter] = {}
 
     def with_metrics(self, metrics: Iterable[Metric]) -> Values:
@@ -62,6 +64,7 @@ class Values:
                     for window, cells in windows:
                         for name, value in _defined(per_window, tables.of_window(cells[policy])):
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
+                    self._loads.add(workload, policy, seed, tables, self._metrics)
                     if work:
                         self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
 
@@ -95,6 +98,15 @@ class Values:
             )
             found[own.workload] = charge(metric, mine, theirs)
         return found
+
+    def idling(self, policy: str, baseline: str, metric: Metric, part: str) -> tuple[str, Shortfall] | None:
+        """Return the first workload on which idling may explain a policy's gain in a metric, with the shortfall."""
+        means = self.means()
+        for key in (key for key in means if key[1:] == (policy, metric.name, part)):
+            values = {policy: means[key], baseline: means.get(key._replace(policy=baseline), math.nan)}
+            if gap := self._loads.shortfall(key.workload, metric, values):
+                return key.workload, gap
+        return None
 
     def credited(self, policy: str, baseline: str, metric: Metric, part: str) -> float:
         """Return the mean of :meth:`differences` with the :meth:`charges`; NaN without differences."""

@@ -12,17 +12,11 @@ from typing import NamedTuple
 import numpy as np
 import pandas as pd
 
+from ksched.question import PERIOD_METRICS
 from ksched.report.analysis.unmeasured import has_horizon
 from ksched.report.data.job_classes import Floats, seconds
 from ksched.report.data.results import Run, RunTables
 
-TESTED_METRICS = (
-    *(f"job_wait_{statistic}" for statistic in ("mean", "p50", "p95", "p99", "max")),
-    *(f"job_completion_{statistic}" for statistic in ("mean", "p50", "p95", "p99")),
-    "slowdown_mean",
-    "pending_mean",
-)
-"""The metrics whose rate of false verdicts is known to hold (tests/benchmarks/period_rates.py)."""
 MOST_CROSSING = 0.5
 CONGESTED = "over half of the waiting falls after the end of the job's period"
 UNTESTED_METRIC = "periods do not test this metric"
@@ -89,7 +83,7 @@ def _wait_after(replay: RunTables, after_s: Floats) -> Floats:
 
 def why_no_test(metric: str, sides: Iterable[PeriodWaits]) -> str:
     """Say why the periods of two policies cannot test a metric; "" if they can."""
-    if metric not in TESTED_METRICS:
+    if metric not in PERIOD_METRICS:
         return UNTESTED_METRIC
     if any(side.is_congested for side in sides):
         return CONGESTED

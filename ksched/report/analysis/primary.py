@@ -8,39 +8,116 @@ strict that no small experiment shows anything; choosing the family after lookin
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
 
 import pandas as pd
 
 from ksched import features
 from ksched.errors import InputError, nearest
+from ksched.question import Question, Workload, choose_question
 from ksched.report.data.results import Results
-from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric
 
 Key = tuple[str, str]
 """(metric, part)"""
 
-IDLE = "idle_final"
 _OF_PODS = ("scheduled_pods", "job_wait_mean", "job_wait_p99")
 _OF_RESOURCE = ("stranded", "imbalance")
+_REFERENCE = re.compile(r"(?P<reference>(.+\.py|[\w.]+):\w+)(?P<part>\..+)?")
 _LAST = ("makespan", "failed_pods")
 
 
-def asked_about(experiment: Mapping[str, Any]) -> list[Key]:
-    """Infer metrics from an experiment's keys: energy for ``energy``, completion time for ``run_time``."""
-    about = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}
-    settings = {**experiment, **(experiment.get("axes") or {})}
-    return [(metric, "") for key, metrics in about.items() if settings.get(key) for metric in metrics]
+class NamedMetrics(NamedTuple):
+    """All metrics of an experiment by name, and those that it asked for, as ``name`` or ``name.part``."""
+
+    known: dict[str, Metric]
+    names: tuple[str, ...]
 
 
-def idle_capacity(results: Results) -> list[Key]:
-    """Return the metric that judges a filled cluster: the idle share of the resource that all runs inflate."""
-    resources = {(run.config.get("replay") or {}).get("resource") for run in results.finished}
-    is_filled = all(run.trace.get("mode") == "inflate" for run in results.finished)
-    if not is_filled or len(resources) != 1:
-        return []
-    return [(IDLE, resources.pop() or "gpu")]
+def resolve_metrics(
+    listed: Iterable[object],
+    named: Iterable[object],
+    more: Iterable[Metric | Function] = (),
+    *,
+    folder: Path | None = None,
+    where: Callable[[str], str] = str,
+) -> NamedMetrics:
+    """Load an experiment's metrics, and resolve those that it names. Every entry point does that here.
+
+    Args:
+        listed: The references under its key ``metrics``.
+        named: Names, titles or references, each with or without a part.
+        more: Further metrics or functions.
+        folder: What the files of references are relative to.
+        where: Locates the key ``metrics`` or ``primary``, for errors.
+
+    Raises:
+        InputError: A metric or part is unknown, or cannot be loaded.
+    """
+    loaded = {str(text): find_metric(str(text), base=folder, where=where("metrics")) for text in listed}
+    known = all_metrics([*loaded.values(), *more])
+    names = []
+    for text in map(str, named):
+        if match := _REFERENCE.fullmatch(text):
+            metric = loaded.get(match["reference"])
+            metric = metric or find_metric(match["reference"], base=folder, where=where("primary"))
+            # A file that is loaded twice gives equal code.
+            if _code(known.setdefault(metric.name, metric)) != _code(metric):
+                problem = f"there are two metrics called {metric.name!r}"
+                raise InputError(problem, where=where("primary"), hint="give one another name")
+            text = metric.name + (match["part"] or "")
+        names.append(".".join(filter(None, find_name(text, known, where=where("primary")))))
+    return NamedMetrics(known, tuple(dict.fromkeys(names)))
+
+
+def _code(metric: Metric) -> object:
+    return getattr(metric.function, "__code__", None)
+
+
+def is_reference(text: object) -> bool:
+    """Return whether a metric is named by its file or module."""
+    return _REFERENCE.fullmatch(str(text)) is not None
+
+
+def metrics_of(
+    results: Results, more: Iterable[Metric | Function] = (), primary: Iterable[str] | None = None, *, where: str = ""
+) -> NamedMetrics:
+    """Resolve the metrics of some results, with ``more``. The ``primary`` ones default to the experiment's."""
+    written = {key: results.experiment.get(key) or [] for key in ("metrics", "primary")}
+    for key, texts in written.items():
+        if not isinstance(texts, list):
+            raise InputError("expected a list of metrics", where=results.where(key))
+    known, declared = resolve_metrics(
+        written["metrics"],
+        written["primary"] if primary is None else filter(is_reference, written["primary"]),
+        more,
+        folder=results.origin,
+        where=results.where,
+    )
+    if primary is None:
+        return NamedMetrics(known, declared)
+    installed = all_metrics()
+    own = [metric for name, metric in known.items() if name not in installed]
+    return resolve_metrics((), primary, own, where=lambda key: where or results.where(key))
+
+
+def question_of(results: Results, declared: Sequence[str], *, has_waits: bool = True) -> Question:
+    """Return the question that some results answer."""
+    runs = results.finished
+    resources = {(run.config.get("replay") or {}).get("resource") or "gpu" for run in runs}
+    is_filled = all(run.trace.get("mode") == "inflate" for run in runs) and len(resources) == 1
+    settings = {**results.experiment, **(results.experiment.get("axes") or {})}
+    workload = Workload(
+        is_timed=any(run.pending_time_meaningful for run in runs),
+        filled=resources.pop() if is_filled else "",
+        has_node_groups=all("node_costs" in run.counts for run in runs),
+        keys=frozenset(key for key, value in settings.items() if value),
+        own_metric=results.plan.get("own_metric", ""),
+        has_waits=has_waits,
+    )
+    return choose_question(declared, workload)
 
 
 def leading_metrics(defined: Container[Key]) -> list[Key]:
@@ -61,20 +138,11 @@ def default_primary(pressed: Sequence[str], *, timed: bool) -> list[Key]:
     return [*((name, "") for name in _OF_PODS), *states, *((name, "") for name in _LAST)]
 
 
-def declared_primary(results: Results) -> list[str]:
-    """Return the names under ``primary:`` in the experiment file; empty when there are none."""
-    declared = results.experiment.get("primary") or []
-    if not isinstance(declared, list):
-        raise InputError("expected a list of metrics", where=results.where("primary"))
-    return [str(name) for name in declared]
-
-
-def primary_names(results: Results, known: Mapping[str, Metric]) -> list[str]:
-    """Name the primary metrics without their parts, which needs no table of a run."""
-    keys = [find_name(text, known, where=results.where("primary")) for text in declared_primary(results)]
+def primary_names(results: Results, declared: Sequence[str]) -> list[str]:
+    """Name the metrics that may be primary, without their parts. That needs no table of a run."""
+    names = [text.partition(".")[0] for text in question_of(results, declared).metrics]
     timed = any(run.pending_time_meaningful for run in results.finished)
-    defaults = [*asked_about(results.experiment), *idle_capacity(results), *default_primary([""], timed=timed)]
-    return [name for name, _ in keys or defaults]
+    return names if declared else [*names, *(name for name, _ in default_primary([""], timed=timed))]
 
 
 def named_primary(

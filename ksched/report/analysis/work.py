@@ -33,6 +33,7 @@ _MEASURES = {
     "survivors": "jobs not lost",
     "jobs": "jobs",
     "work": "requested resource-seconds",
+    "load": "work on the nodes in the measured interval",
     "uptime": "uptime that services requested",
     **{resource: f"requested {name}" for resource, name in RESOURCE_NAMES.items()},
 }

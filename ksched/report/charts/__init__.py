@@ -6,8 +6,9 @@ from collections.abc import Mapping
 
 import pandas as pd
 
+from ksched.question import PLACEMENT
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts import by_policy, curves, heat_maps
+from ksched.report.charts import answers, by_policy, curves, heat_maps
 from ksched.report.charts.curves import published_curves
 from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.sweep import sweeps
@@ -49,6 +50,10 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
             figures.append(curves.progress(comparison, lines, measure, timed, faults))
+    if comparison.question.topic is PLACEMENT:
+        figures += answers.in_use(comparison, workload)
+    figures += answers.node_count(comparison, workload)
+    figures += answers.idle(comparison, lines)
     figures += heat_maps.nodes(comparison, workload, faults)
     missed = series.failures(comparison, workload)
     if len(missed) and missed["pods"].sum() > 0:

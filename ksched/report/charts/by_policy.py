@@ -20,15 +20,16 @@ from ksched.report.charts.spec import (
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
+    answer_column,
     change_name,
     column_name,
+    gaps_beside,
     headline_columns,
     ordered,
     rows_of,
-    separating_column,
 )
 from ksched.report.page.leaders import ranks
-from ksched.report.page.numbers import COUNTED, capitalised, listed, p_text, scale, shown_change
+from ksched.report.page.numbers import COUNTED, capitalised, p_text, scale, shown_change
 from ksched.report.page.terms import VERDICT_NAMES, name_of
 
 _SHAPES = {
@@ -49,7 +50,7 @@ def over_workloads(comparison: Comparison) -> list[Figure]:
     """Draw the metric that separates the policies, with a panel per workload."""
     if len(comparison.workloads) > MOST_PANELS:
         return []
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     rows = rows_of(comparison.frame, column)
     return _forest(comparison, rows, "workload", f"{column.title}: difference from {comparison.baseline}")
 
@@ -108,7 +109,7 @@ def _panel(title: str, unit: str) -> str:
 def rank_plot(comparison: Comparison) -> list[Figure]:
     """Draw mean ranks with half a critical difference on either side, so that disjoint bars differ significantly.
     Nothing when there are too few workloads or policies to rank."""
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     found = ranks(comparison, column)
     if found is None:
         return []
@@ -156,7 +157,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     for column in _ordered_columns(comparison, workload):
         selected = rows_of(rows, column)
         # A count over all windows is no summary of the counts in each.
-        is_total = workload in comparison.continuous and comparison.metrics[column.metric].unit in COUNTED
+        is_total = workload in comparison.continuous | comparison.separate and _is_count(comparison, column)
         if not is_total and selected["value"].nunique() > 1 and len(panels) < MOST_RUN_PANELS:
             name = column_name(comparison, column)
             panels.append(_runs_panel(comparison, workload, selected, name, column))
@@ -166,11 +167,17 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     if workload in comparison.continuous:
         kind = comparison.replicate_kinds[workload]
         caption = f"Dot: one {kind}; bar: all {kind}s measured together, as in the tables."
-    elif workload in comparison.resampled:
-        caption = "Dot: one draw; bar: the trace itself."
-    if behind := [policy for policy in comparison.policies if comparison.shortfalls(policy, workload)]:
-        caption += f" {listed(behind)} did less work or broke a rule."
+    elif workload in comparison.of_whole_replays:
+        caption = f"Dot: one {comparison.replicate_kinds[workload]}; bar: the trace itself."
+    for policy in comparison.policies:
+        gaps = gaps_beside(comparison, policy, workload, answer_column(comparison))
+        caption += "".join(f" {policy} {gap.against(other)}." for other, gap in list(gaps.items())[:1])
     return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MOST_RUN_PANELS})]
+
+
+def _is_count(comparison: Comparison, column: Column) -> bool:
+    metric = comparison.metrics[column.metric]
+    return metric.unit in COUNTED and metric.covers == "jobs"
 
 
 def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
@@ -178,7 +185,7 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[Column]:
     columns = headline_columns(comparison)
     selected = comparison.frame[(comparison.frame["workload"] == workload) & (comparison.frame["verdict"] == "worse")]
     worse = set(zip(selected["metric"], selected["part"], strict=True))
-    lead = separating_column(comparison)
+    lead = answer_column(comparison)
     price = next((c for c in columns if (c.metric, c.part) in worse and c != lead), None)
     first = [lead] if price is None else [lead, price]
     return [*first, *(c for c in columns if c not in first)]

@@ -113,7 +113,8 @@ def time_figures(
     layers = policy_lines(comparison, frame, number("x", f"Time ({unit})"), y)
     spec = chart(frame, layers, 180, panels="" if single else "panel", independent="y")
     marked = with_faults(spec, collect_marks(comparison, workload), float(frame["x"].max()), factor)
-    return [Figure(name, title, f"{_BAND} {note}".strip(), marked)]
+    band = _BAND if (frame["lo"] < frame["hi"]).any() else ""
+    return [Figure(name, title, f"{band} {note}".strip(), marked)]
 
 
 _COLOUR = "#d64545"
@@ -153,7 +154,7 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
     if spec["layer"][0]["mark"]["type"] != "rect":
         labels = [_labels(rows)] if len(rows) <= MOST_LABELS else []
         return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0.1, strokeOpacity=0.6), *labels]}
-    return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0, stroke="white", strokeWidth=1.5)]}
+    return {**spec, "layer": [*spec["layer"], _bands(rows, fillOpacity=0, strokeWidth=1.5)]}
 
 
 def _bands(rows: list[dict[str, Any]], **look: Any) -> dict[str, Any]:

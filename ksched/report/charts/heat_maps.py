@@ -10,7 +10,7 @@ import pandas as pd
 from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import DEMAND, time_unit, with_faults
-from ksched.report.charts.figure import VERDICT_COLOURS, Figure
+from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     category,
     chart,
@@ -19,11 +19,14 @@ from ksched.report.charts.spec import (
     tooltip,
 )
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import change_name, rows_of, separating_column
+from ksched.report.page.headlines import answer_column, change_name, rows_of
 from ksched.report.page.numbers import capitalised, change, has_typical
-from ksched.report.views.node_use import node_use
+from ksched.report.views.node_use import NodeUse, node_use
 
 MOST_WORKLOADS = 80
+_MOST_HEIGHT = 240
+_SHADES = {"domain": [0, 25, 100], "range": ["#f6c445", "#7fbf9e", "#1f3f9e"], "clamp": True}
+"""Nearly empty nodes stand out against both the full ones and the page."""
 _INK = "#23272f"
 """Ink on the matrix's pale cells, on a light page and a dark one."""
 
@@ -37,40 +40,53 @@ def nodes(comparison: Comparison, workload: str, faults: pd.DataFrame) -> list[F
     factor, unit = time_unit(last) if use.timed else (1.0, "")
     width = use.width / factor
     title = f"Time ({unit})" if use.timed else DEMAND
-    ticks = list(range(0, len(use.labels), max(1, math.ceil(len(use.labels) / 12))))
-    rows, labels = len(use.labels), json.dumps(use.labels)
-    axis = {"values": ticks, "labelExpr": f"{labels}[datum.value]", "grid": False, "labelBaseline": "top"}
-    shades = {"scheme": "viridis", "domain": [0, 100], "clamp": True}
+    rows = len(use.labels)
     cells = mark(
         "rect",
         {"x2Offset": 0.5, "y2Offset": 0.5},  # overlap, or viewers show seams
-        x=number("x", title, axis={"grid": False, "tickCount": 5}, scale={"nice": False}),
+        x=number("x", title, axis={"grid": False, "tickCount": 5}, scale={"domain": [0, last / factor], "nice": False}),
         x2={"field": "end"},
-        y=number("row", scale={"domain": [rows, 0], "nice": False}, axis=axis),
+        y=number("row", scale={"domain": [rows, 0], "nice": False}, axis=_row_axis(use)),
         y2={"field": "below"},
-        color=number("allocated", "Utilisation (%)", scale=shades, legend={"orient": "top", "gradientLength": 120}),
-        tooltip=tooltip("policy", "nodes", x=title, allocated="utilisation (%)"),
+        color=number("allocated", "Allocated (%)", scale=_SHADES, legend={"orient": "top", "gradientLength": 120}),
+        tooltip=tooltip("policy", "nodes", x=title, allocated="allocated, at most (%)"),
     )
     fields = {
         "x": f"datum.bin * {width!r}",
-        "end": f"(datum.bin + 1) * {width!r}",
+        "end": f"datum.until * {width!r}",
         "below": "datum.row + 1",
-        "nodes": f"{labels}[datum.row]",
+        "nodes": f"{json.dumps(use.labels)}[datum.row]",
     }
-    spec = chart(use.cells, [cells], max(80, 9 * rows), panels="policy")
+    spec = chart(use.stretches(), [cells], min(max(80, 9 * rows), _MOST_HEIGHT), panels="policy")
     spec["transform"] = [{"calculate": expression, "as": name} for name, expression in fields.items()]
     name = RESOURCE_NAMES.get(use.resource, use.resource)
-    grouped = any(" +" in label for label in use.labels)
-    caption = f"Seed {use.seed}. Nodes are sorted by type" + (" and grouped per row (+n more)." if grouped else ".")
+    caption = f"One row per node ({use.replicate}); blank is empty."
+    if use.is_merged:
+        caption = (
+            f"Each row is the mean of about {use.labels[-1]}, the fullest first ({use.replicate}); blank is empty."
+        )
+    if use.groups:
+        caption += " Nodes are grouped by the label that pods prefer."
     if use.timed and len(faults):
-        caption += " White outlines: faults."
+        caption += " Outlines: faults."
     drawn = with_faults(spec, faults, last / factor, factor) if use.timed else spec
-    return [Figure("nodes", f"{capitalised(name)} utilisation by node", caption, drawn)]
+    return [Figure("nodes", f"{capitalised(name)} allocation by node", caption, drawn)]
+
+
+def _row_axis(use: NodeUse) -> Spec:
+    """Name the groups of rows, with a line above each; or else some of the rows."""
+    names = {row: name for name, row in use.groups.items()}
+    if not names and use.is_merged:
+        names = {0: "fullest"}
+    elif not names:
+        names = {row: use.labels[row] for row in range(0, len(use.labels), math.ceil(len(use.labels) / 12))}
+    lines = {"grid": bool(use.groups), "gridColor": NEUTRAL, "zindex": 1}
+    return {"values": list(names), "labelExpr": f"{json.dumps(names)}[datum.value]", "labelBaseline": "top", **lines}
 
 
 def matrix(comparison: Comparison) -> list[Figure]:
     """Draw the separating metric by policy and workload: green is better, a star is significant."""
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     rows = rows_of(comparison.frame, column)
     better = comparison.metrics[column.metric].better
     if not len(rows) or better == "none" or len(comparison.workloads) > MOST_WORKLOADS:

@@ -6,7 +6,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from ksched.accounting.arrays import Ints
+from ksched.accounting.arrays import Bools, Ints
 from ksched.report.data.job_classes import Floats, positions
 from ksched.report.data.results import RunTables, once_a_run
 
@@ -44,18 +44,35 @@ def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:
 
 
 @once_a_run
+def is_daemon(run: RunTables) -> Bools:
+    """Find the pods of DaemonSets and the static ones. Releases up to 0.7 show them only in the name of their job."""
+    if "is_daemon" in run.pods:
+        return run.pods["is_daemon"].to_numpy(dtype=np.bool_)
+    return run.pods["job"].astype(str).str.startswith(("daemonset/", "node/")).to_numpy(dtype=np.bool_)
+
+
+def knows_daemons(run: RunTables) -> bool:
+    """Return False for a cluster's snapshot that a release up to 0.7 stored, where their jobs have ordinary names."""
+    return "is_daemon" in run.pods or "node_replicas" not in run.run.counts
+
+
+@once_a_run
 def node_intervals(run: RunTables) -> pd.DataFrame:
     """Split each node's lifetime into intervals of constant allocation.
 
     Returns:
         The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, the ``cpu``, ``memory``, ``gpu`` and
-        ``pods`` held, and ``down``: the node has crashed, and holds nothing even if pods are still bound to it.
+        ``pods`` held, the ``workload_pods`` among these (see :func:`is_daemon`), and ``down``: the node has crashed,
+        and holds nothing even if pods are still bound to it.
         The final state lasts until 1 us after the run, so that it always has an interval.
     """
     added, removed = _lifetimes(run)
-    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]].assign(pods=1, down=0)
+    pods = run.pods.loc[run.held_node, ["node", "t_scheduled_us", "t_end_us", *REQUEST.values()]]
+    pods = pods.assign(pods=1, workload_pods=(~is_daemon(run))[run.held_node].astype(np.int64), down=0)
     if len(crashes := _crashes(run)):  # an outage occupies its node like a pod without requests
-        pods = pd.concat([pods, crashes.assign(**dict.fromkeys([*REQUEST.values(), "pods"], 0), down=1)])
+        pods = pd.concat(
+            [pods, crashes.assign(**dict.fromkeys([*REQUEST.values(), "pods", "workload_pods"], 0), down=1)]
+        )
     row = _node_rows(run.nodes, added, pods)
     pods, row = pods[row >= 0], row[row >= 0]
     # A resized node has several rows without a gap between them. They form one stay, which pods can span.
@@ -77,7 +94,7 @@ def node_intervals(run: RunTables) -> pd.DataFrame:
     last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
     columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
     no_change = np.zeros(len(rows), dtype=np.int64)
-    for name, column in {"down": "down", **REQUEST, "pods": "pods"}.items():
+    for name, column in {"down": "down", **REQUEST, "pods": "pods", "workload_pods": "workload_pods"}.items():
         amount = pods[column].to_numpy(dtype=np.int64)
         # Everything is released by the end of a stay, so the sum is zero again for the next one.
         total = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]

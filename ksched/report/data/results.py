@@ -14,6 +14,7 @@ Opening reads the small JSON files only; Parquet is read on demand, and only the
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -350,6 +351,27 @@ class RunTables:
     def nodes(self) -> pd.DataFrame:
         """One row per node."""
         return self._table("nodes")
+
+    def node_label(self, key: str) -> pd.Series[str]:
+        """Return each node's value of a label, indexed by its name; "" if it lacks the label.
+
+        ``run.pods["node"].map(run.node_label("disk"))`` has the value for each pod's node.
+
+        Raises:
+            InputError: A release up to 0.7 stored the run, without labels.
+        """
+        nodes = self.nodes.drop_duplicates("node", keep="last").set_index("node")
+        return self._label(nodes, key)
+
+    def pod_label(self, key: str) -> pd.Series[str]:
+        """Return the value of a label for each row of ``pods``, like :meth:`node_label`."""
+        return self._label(self.pods, key)
+
+    def _label(self, rows: pd.DataFrame, key: str) -> pd.Series[str]:
+        if "labels" not in rows:
+            raise InputError("this run was stored without labels", where=self.run.label, hint="run it again")
+        values = rows["labels"].astype(str).str.extract(f"(?:^|,){re.escape(key)}=([^,]*)", expand=False)
+        return values.fillna("").rename(key)
 
     @cached_property
     def samples(self) -> pd.DataFrame:

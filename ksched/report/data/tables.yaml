@@ -423,6 +423,16 @@ report:
       difference_s: [number, "The mean difference of these jobs alone.", s]
       largest_job_s: [number, "The largest part that one of them has, in the direction of part_s.", s]
 
+  sparse_nodes:
+    row: "One row per policy and group of pods, where the question is nodes in use."
+    columns:
+      workload: [text, "The workload."]
+      policy: [text, "The policy."]
+      by: [text, "size or lifetime. The groups of each sum to the same total."]
+      group: [text, "The pods' dominant share of their node, or their time on it."]
+      nodes: [number, "Mean number of nodes in use with under 25% of each resource requested, as far as these pods keep
+        them. The pods of a node share its time equally.", nodes]
+
   bounds:
     row: "One row per policy and metric that has a lower bound."
     columns:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run
 
 ALL_WINDOWS = "all"
-"""The seed of the windows of a replay taken together, and of a resampled trace itself."""
+"""The seed of the windows of a replay taken together, and of a trace beside its draws or separate periods."""
 PERIOD = "period"
 """The kind of the windows that have equal lengths, and can give a verdict."""
 SEPARATE_WINDOWS = (

@@ -59,8 +59,6 @@ def main_table(comparison: Comparison) -> str:
     They need the package booktabs.
     """
     columns = [*main_columns(comparison), *other_primary_columns(comparison)]
-    primary = [one for one in columns if (one.metric, one.part) in comparison.primary]
-    columns = list(dict.fromkeys([*primary, *columns])) if comparison.declared else columns
     tables = [_table(comparison, columns[at : at + _MOST_COLUMNS]) for at in range(0, len(columns), _MOST_COLUMNS)]
     macro = [UNICODE_MACRO] if any(r"\kschedchar" in table for table in tables) else []
     return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *tables]) + "\n"

@@ -79,7 +79,7 @@ def _watts(held: pd.DataFrame, options: EnergyOptions) -> Floats:
     return np.where(held["pods"].to_numpy() > 0, watts, 0.0) if options.switch_off_empty else watts
 
 
-@metric("energy", title="Energy", unit="kWh", better="lower")
+@metric("energy", title="Energy", unit="kWh", better="lower", covers="total")
 def energy(run: RunTables) -> float:
     """Energy of all nodes over the run, from published power curves and pod requests. Requires the key `energy` and a
     timed replay."""
@@ -87,7 +87,7 @@ def energy(run: RunTables) -> float:
     return kilowatt_hours(run, options) if options and run.run.pending_time_meaningful else math.nan
 
 
-@metric("energy_price", title="Price of energy", unit="money", better="lower")
+@metric("energy_price", title="Price of energy", unit="money", better="lower", covers="total")
 def energy_price(run: RunTables) -> float:
     """Energy cost at the experiment's price per kWh."""
     options = energy_options(run)
@@ -96,7 +96,7 @@ def energy_price(run: RunTables) -> float:
     return kilowatt_hours(run, options, options.price)
 
 
-@metric("carbon", title="Carbon", unit="kg", better="lower")
+@metric("carbon", title="Carbon", unit="kg", better="lower", covers="total")
 def carbon(run: RunTables) -> float:
     """CO2 emissions at the experiment's carbon intensity."""
     options = energy_options(run)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -17,6 +18,7 @@ from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
+from ksched.report.metrics.placement import PLACEMENT
 from ksched.report.metrics.registry import REDUCED, RESOURCE_NAMES, Better, Metric, metric
 
 SECOND_US = 1_000_000
@@ -249,7 +251,8 @@ def _of_states(name: str, statistic: str) -> Metric:
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
     parts = (*_RESOURCES, "disk") if name == "stranded" else _RESOURCES
-    return Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=parts)
+    shipped = Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=parts)
+    return shipped if statistic == "final" else replace(shipped, covers="run")
 
 
 @metric("idle_final", title="Idle capacity, final", unit="%", better="lower", parts=_RESOURCES)
@@ -285,6 +288,7 @@ BUILT_IN: tuple[Metric, ...] = (
     fragmentation_final,
     fragmentation_ratio_final,
     nodes_used,
+    *PLACEMENT,
     *FAIRNESS,
     lost_pods,
     wasted_work,

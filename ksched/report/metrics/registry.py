@@ -27,16 +27,17 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, get_args
 
 import numpy as np
 
 from ksched import features
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, PluginError
-from ksched.report.data.results import Results, RunTables
+from ksched.report.data.results import RunTables
 
 Better = Literal["lower", "higher", "none"]
+Covers = Literal["jobs", "run", "arrivals", "total"]
 MetricValue = float | Mapping[str, float]
 Function = Callable[[RunTables], MetricValue]
 ENTRY_POINT_GROUP = "ksched.metrics"
@@ -57,6 +58,7 @@ class Metric:
     over different sets are not comparable. With ``whole_jobs`` they are compared on the jobs whose every replica has
     it, and ``common`` may also be a column that only ``jobs`` has. ``meaning`` is the function's docstring as one
     paragraph. ``parts`` lists all parts that the function can return, if they are known before a run.
+    ``covers`` is described at :func:`metric`.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -74,8 +76,12 @@ class Metric:
     whole_jobs: bool = False
     meaning: str = ""
     parts: tuple[str, ...] | None = None
+    covers: Covers = "jobs"
 
     def __post_init__(self) -> None:
+        if self.covers not in get_args(Covers):
+            choices = ", ".join(get_args(Covers))
+            raise InputError(f"covers={self.covers!r} is none of {choices}", where=f"metric {self.name!r}")
         if self.better not in BETTER:
             raise InputError(f"better={self.better!r} is none of {', '.join(BETTER)}", where=f"metric {self.name!r}")
         if not self.meaning:
@@ -121,6 +127,7 @@ def metric(
     common: str | None = None,
     whole_jobs: bool = False,
     parts: tuple[str, ...] | None = None,
+    covers: Covers = "jobs",
 ) -> Callable[[Function], Metric]:
     """Declare a function of one run's tables as a :class:`Metric`, without registering it globally.
 
@@ -133,12 +140,14 @@ def metric(
         common: A time column of ``pods``. Two policies are compared on the replicas that have it under both.
         whole_jobs: Whether to compare only jobs whose every replica has that time.
         parts: All parts that the function can return. A request for another one is then refused before any run.
+        covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
+            the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.
 
     Returns:
         A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
 
     Raises:
-        InputError: ``better`` is invalid.
+        InputError: ``better`` or ``covers`` is invalid.
 
     Examples:
         >>> @ksched.report.metric("used", title="Nodes used", unit="nodes", better="lower")
@@ -149,7 +158,9 @@ def metric(
     """
 
     def decorate(function: Function) -> Metric:
-        return Metric(name, title, unit, better, function, parts_default, common, whole_jobs, parts=parts)
+        return Metric(
+            name, title, unit, better, function, parts_default, common, whole_jobs, parts=parts, covers=covers
+        )
 
     return decorate
 
@@ -170,13 +181,7 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
         >>> ksched.report.all_metrics()["job_wait_mean"].unit
         's'
     """
-    from ksched.report.metrics.outcomes import BUILT_IN
-
-    found = {built_in.name: built_in for built_in in BUILT_IN}
-    for module in features.modules("report"):
-        for one in module.METRICS:
-            _add(found, one, module.__name__)
-    found = {name: _with_known_parts(shipped) for name, shipped in found.items()}
+    found = shipped_metrics()
     installed = sorted(importlib.metadata.entry_points(group=ENTRY_POINT_GROUP), key=lambda e: (e.name, e.value))
     for entry in installed:
         location = f"entry point {entry.name} = {entry.value} of the group {ENTRY_POINT_GROUP}"
@@ -189,19 +194,22 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     return found
 
 
+def shipped_metrics() -> dict[str, Metric]:
+    """Collect the metrics of the core and of the features, by name."""
+    from ksched.report.metrics.outcomes import BUILT_IN
+
+    found = {built_in.name: built_in for built_in in BUILT_IN}
+    for module in features.modules("report"):
+        for one in module.METRICS:
+            _add(found, one, module.__name__)
+    return {name: _with_known_parts(shipped) for name, shipped in found.items()}
+
+
 def _with_known_parts(shipped: Metric) -> Metric:
     """Mark a shipped metric that is one number. Its annotation is checked by mypy, unlike that of a user's metric."""
     if shipped.function.__annotations__.get("return") == "float":
         return replace(shipped, parts=())
     return shipped
-
-
-def metrics_of(results: Results, more: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
-    """Collect the metrics of some results: built-in, installed, named in the experiment file, and ``more``."""
-    named, where = results.experiment.get("metrics") or [], results.where("metrics")
-    if not isinstance(named, list):
-        raise InputError("expected a list of module:function or path/to/file.py:function", where=where)
-    return all_metrics([*(find_metric(str(one), base=results.origin, where=where) for one in named), *more])
 
 
 def find_metric(reference: str, *, base: Path | None = None, where: str | None = None) -> Metric:

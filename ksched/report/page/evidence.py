@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
+import numpy as np
+
 from ksched.common.significance import SIGNIFICANT
+from ksched.question import MEAN_WAIT, PREFERENCES
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import BROKE_A_RULE, DIFFERENT_HANDOVERS, DIFFERENT_RULES
-from ksched.report.page.headlines import cell, headline_columns
+from ksched.report.page.headlines import answer_column, cell, headline_columns
 from ksched.report.page.leaders import is_contradicted, whole_row
-from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
-from ksched.report.page.terms import Significance, clause, is_resampled, significance
+from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale, shared_scale
+from ksched.report.page.terms import Significance, clause, is_resampled, row_name, significance
 from ksched.report.statistics.trace_bootstrap import TraceChange
 
 Row = Mapping[str, Any]
+TRADE_OFF = "Trade-off:"
+_LARGE_SHARE = 0.1
+_NOTICEABLE_SHARE = 0.01
+_LARGE_PP = 5.0
 
 
 def evidence(comparison: Comparison, row: Row) -> str:
@@ -63,19 +71,56 @@ def whole_note(comparison: Comparison, row: Row) -> str:
     return f" (over all jobs: {change(whole_row(comparison, row))})" if is_contradicted(comparison, row) else ""
 
 
-def trade_off(comparison: Comparison, workload: str, policy: str) -> str:
-    """Name the other tested metrics that get worse."""
+def trade_off(comparison: Comparison, workload: str, policy: str, *, tested: bool = True) -> str:
+    """Name the large losses in waits, JCT and preferences and, with ``tested``, the primary metrics that get worse."""
+    answer = answer_column(comparison)
     rows = [cell(comparison, policy, workload, column) for column in headline_columns(comparison)]
-    primary = [row for row in rows if row is not None and row["family"] == "primary"]
-    clauses = [
+    primary = [row for row in rows if tested and row is not None and row["family"] == "primary"]
+    losses = {
+        row["metric"]: row for row in large_losses(comparison, workload, policy) if row["metric"] != answer.metric
+    }
+    clauses = [f"{clause(row)} ({_both_values(row)})" for row in losses.values()]
+    clauses += [
         clause(row) if significance(row) is Significance.SHOWN else f"possibly {clause(row)}"
         for row in filter(_for_the_worse, primary)
         if significance(row) not in (Significance.OPEN, Significance.CONTRADICTED)
         and not is_contradicted(comparison, row)
+        and row["metric"] not in losses
     ]
     wholes = [whole_row(comparison, row) for row in primary if is_contradicted(comparison, row)]
     clauses += [f"{clause(row)} over all jobs" for row in wholes if _for_the_worse(row)]
-    return f" Trade-off: {listed(clauses)}." if clauses else ""
+    return f" {TRADE_OFF} {listed(clauses)}." if clauses else ""
+
+
+def large_losses(comparison: Comparison, workload: str, policy: str) -> list[Row]:
+    """List the rows of mean wait, mean JCT and preferences in which a policy is much worse than the baseline."""
+    jct_s = comparison.mean(comparison.baseline, workload, "job_completion_mean")
+    losses: list[Row] = []
+    for metric in (MEAN_WAIT, "job_completion_mean", *PREFERENCES):
+        row = comparison.row(policy, workload, metric)
+        if row is None or not _for_the_worse(row):
+            continue
+        least = _LARGE_PP
+        if row["unit"] == "s":
+            # Any wait is a multiple of none, so it also has to matter beside the jobs' run times.
+            least = np.fmax(_LARGE_SHARE * row["baseline"], _NOTICEABLE_SHARE * jct_s)
+        if abs(row["diff"]) >= least:
+            losses.append(row)
+    return losses
+
+
+def losses_over_workloads(comparison: Comparison, policy: str) -> str:
+    """Name the metrics in which a policy has a large loss on some workloads."""
+    answer = answer_column(comparison)
+    rows = (row for workload in comparison.workloads for row in large_losses(comparison, workload, policy))
+    counts = Counter(row_name(row) for row in rows if row["metric"] != answer.metric)
+    clauses = [f"{name} on {count} of {len(comparison.workloads)} workloads" for name, count in counts.items()]
+    return f" {TRADE_OFF} {policy} is much worse in {listed(clauses)}." if clauses else ""
+
+
+def _both_values(row: Row) -> str:
+    shown = shared_scale(row["unit"], [row["value"], row["baseline"]])
+    return f"{shown.value(row['value'])} vs {shown.value(row['baseline'])}"
 
 
 def _for_the_worse(row: Row) -> bool:

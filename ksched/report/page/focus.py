@@ -7,18 +7,18 @@ from collections import Counter
 from typing import NamedTuple
 
 from ksched.common.significance import SIGNIFICANT
+from ksched.question import IDLE, PLACEMENT
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between
 from ksched.report.analysis.estimates import exact_row, typical_row
-from ksched.report.analysis.primary import IDLE
-from ksched.report.page.evidence import Row, evidence, qualified, trade_off
+from ksched.report.page.evidence import Row, evidence, losses_over_workloads, qualified, trade_off
 from ksched.report.page.headlines import (
     Column,
+    answer_column,
     cell,
     column_name,
     column_scale,
     gaps_beside,
     mean_text,
-    separating_column,
 )
 from ksched.report.page.leaders import overtakers
 from ksched.report.page.numbers import Scale, change, has_typical, listed
@@ -54,21 +54,13 @@ def focus_finding(comparison: Comparison) -> str:
     """
     if not len(comparison.frame):
         return ""
-    column = finding_column(comparison)
+    column = answer_column(comparison)
     policies = focused_policies(comparison) or _best_filler(comparison, column)
     if not policies or len(policies) > MOST_NAMED:
         return ""
     if len(comparison.workloads) > 1:
         return " ".join(_over_workloads(comparison, policy, column) for policy in policies)
     return " ".join(_against_baseline(comparison, policy, column) for policy in policies)
-
-
-def finding_column(comparison: Comparison) -> Column:
-    """Return the metric by which a policy under study is judged."""
-    if comparison.declared and comparison.primary:
-        return Column(*comparison.primary[0], "")
-    # The default family begins with the number of scheduled pods, which usually ties.
-    return separating_column(comparison)
 
 
 def _best_filler(comparison: Comparison, column: Column) -> list[str]:
@@ -98,7 +90,8 @@ def _against_baseline(comparison: Comparison, policy: str, column: Column) -> st
     shown = column_scale(comparison, [column], [workload])
     difference = f"{qualified(comparison, row)} ({shown.value(row['value'])} vs {shown.value(row['baseline'])})"
     if column.metric == IDLE:
-        return _idle_sentence(comparison, row, shown) + _rival_sentence(comparison, policy, workload, column)
+        text = _idle_sentence(comparison, row, shown) + trade_off(comparison, workload, policy, tested=False)
+        return text + _rival_sentence(comparison, policy, workload, column)
     if row["diff"] == 0:
         text = f"{policy} has the same {column_name(comparison, column)} as {baseline} ({shown.value(row['value'])})."
     elif row["verdict"] in ("better", "worse"):
@@ -106,9 +99,20 @@ def _against_baseline(comparison: Comparison, policy: str, column: Column) -> st
     else:
         reason = caveat(row, comparison.test_count(policy, workload)) or row["verdict"]
         text = f"{policy} against {baseline}: {difference}; {reason}.{evidence(comparison, row)}"
-    if row["verdict"] == "better":
-        text += trade_off(comparison, workload, policy)
-    return text + _rival_sentence(comparison, policy, workload, column)
+    text += trade_off(comparison, workload, policy, tested=row["verdict"] == "better")
+    text += _rival_sentence(comparison, policy, workload, column)
+    return text + _preference_sentence(comparison, policy, workload, column)
+
+
+def _preference_sentence(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
+    """State the preferences that a placement meets, since ignoring them saves nodes."""
+    met = Column("preferences_met", "", "")
+    if comparison.question.topic is not PLACEMENT or column.metric == met.metric:
+        return ""
+    if (met.metric, "") not in comparison.defined or len(comparison.policies) > MOST_NAMED + 1:
+        return ""
+    others = [f"{name} {mean_text(comparison, name, workload, met)}" for name in comparison.policies if name != policy]
+    return f" It meets {mean_text(comparison, policy, workload, met)} of the preferences ({', '.join(others)})."
 
 
 def _idle_sentence(comparison: Comparison, row: Row, shown: Scale) -> str:
@@ -122,47 +126,60 @@ def _idle_sentence(comparison: Comparison, row: Row, shown: Scale) -> str:
 
 
 def _rival_sentence(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
+    """State the result against the best rival, and the values of the others."""
     result = _against_rival(comparison, policy, workload, column)
     if result is None:
         return ""
-    opening = f" Against {result.rival} ({mean_text(comparison, result.rival, workload, column)})"
+    values = {name: mean_text(comparison, name, workload, column) for name in _rivals(comparison, policy)}
+    text = f" Against {result.rival} ({values.pop(result.rival)})"
     if result.verdict == "equal":
-        return f"{opening}, it is equal."
-    subject = "there" if result.verdict == _NO_VERDICT else "it"
-    return f"{opening}, {subject} is {result.verdict}: {result.size}."
+        text += ", it is equal."
+    else:
+        text += f", {'there' if result.verdict == _NO_VERDICT else 'it'} is {result.verdict}: {result.size}."
+    if 0 < len(values) <= _MOST_LISTED and policy in focused_policies(comparison):
+        text += f" Other rivals: {', '.join(f'{name} ({value})' for name, value in values.items())}."
+    return text
+
+
+def _rivals(comparison: Comparison, policy: str) -> list[str]:
+    studied = focused_policies(comparison)
+    return [name for name in comparison.policies[1:] if name not in (policy, *studied)]
 
 
 def _against_rival(comparison: Comparison, policy: str, workload: str, column: Column) -> _RivalResult | None:
     """Compare a policy with the best of those that are neither under study nor the baseline."""
-    losses = _losses(comparison, workload, column)
-    studied = focused_policies(comparison)
-    rivals = [name for name in losses if name not in (policy, *studied)]
-    if policy not in losses or not rivals:
-        return None
-    rival = min(rivals, key=losses.__getitem__)
     own = cell(comparison, policy, workload, column)
-    other = cell(comparison, rival, workload, column)
-    assert own is not None and other is not None
-    overall = change(own | exact_row(own["value"], other["value"]))
-    lead = losses[rival] - losses[policy]
-    if not lead:
+    rows = {name: row for name in _rivals(comparison, policy) if (row := cell(comparison, name, workload, column))}
+    if own is None or not rows:
+        return None
+    losses = _losses(comparison, workload, column)
+    rival = min(rows, key=lambda name: losses.get(name, math.inf))
+    overall = change(own | exact_row(own["value"], rows[rival]["value"]))
+    difference = own["diff"] - rows[rival]["diff"]
+    if not difference:
         return _RivalResult(rival, "equal", overall)
+    has_direction = own["better"] != "none"
+    is_ahead = (difference < 0) == (own["better"] == "lower")
+    leader = policy if is_ahead else rival
+    follower = rival if is_ahead else policy
+    if has_direction and leader not in losses:
+        return _RivalResult(rival, INCOMPARABLE, overall)
     estimate = change_between(comparison, workload, (column.metric, column.part), policy, rival)
     if math.isnan(estimate.low):
         return _RivalResult(rival, _NO_VERDICT, overall)
 
     size = change(own | typical_row(estimate))
-    if workload in comparison.continuous:
+    if workload in comparison.continuous | comparison.separate:
         size = f"{overall} overall, and {size} in a typical period"
     # The test is corrected for every choice that was made by the results: of the rival, or of both policies.
-    choices = len(rivals) if policy in studied else math.comb(len(losses), 2)
-    is_significant = estimate.p * choices < SIGNIFICANT
-    is_typically_better = (estimate.estimate < 0) == (own["better"] == "lower")
-    leader, follower = (policy, rival) if lead > 0 else (rival, policy)
-    is_disputed = is_typically_better != (lead > 0) or overtakers(comparison, workload, column, leader, [follower])
-    if not is_significant or is_disputed:
+    choices = len(rows) if policy in focused_policies(comparison) else math.comb(len(rows) + 1, 2)
+    is_disputed = (estimate.estimate < 0) != (difference < 0)
+    is_disputed |= has_direction and bool(overtakers(comparison, workload, column, leader, [follower]))
+    if estimate.p * choices >= SIGNIFICANT or is_disputed:
         return _RivalResult(rival, _NO_VERDICT, size)
-    return _RivalResult(rival, "better" if lead > 0 else "worse", size)
+    if has_direction:
+        return _RivalResult(rival, "better" if is_ahead else "worse", size)
+    return _RivalResult(rival, "lower" if difference < 0 else "higher", size)
 
 
 def _over_workloads(comparison: Comparison, policy: str, column: Column) -> str:
@@ -176,7 +193,7 @@ def _over_workloads(comparison: Comparison, policy: str, column: Column) -> str:
         places = listed(names) if len(names) <= MOST_NAMED else f"{len(names)} of {len(comparison.workloads)} workloads"
         parts.append(f"{outcome} on {places}")
     text = f"{policy} against {comparison.baseline} in {column_name(comparison, column)}: {'; '.join(parts)}."
-    return text + _rivals_over_workloads(comparison, policy, column)
+    return text + losses_over_workloads(comparison, policy) + _rivals_over_workloads(comparison, policy, column)
 
 
 def _rivals_over_workloads(comparison: Comparison, policy: str, column: Column) -> str:

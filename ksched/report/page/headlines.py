@@ -9,8 +9,9 @@ from typing import Any
 
 import pandas as pd
 
-from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.primary import IDLE, asked_about, idle_capacity, leading_metrics
+from ksched.question import FILL, IDLE, PREFERENCES
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.primary import leading_metrics
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.work import Gap
 from ksched.report.page.numbers import Scale, shared_scale
@@ -32,6 +33,7 @@ UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
 UNEQUAL_WORK_LEGEND = (
     f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}favours the side that did less work, or did not keep the same rules"
 )
+_MOST_DECLARED = 4
 HEADLINES = 6
 """The number of headline metrics shown at a glance."""
 
@@ -64,24 +66,28 @@ def headline_columns(comparison: Comparison) -> list[Column]:
 
 
 def main_columns(comparison: Comparison) -> list[Column]:
-    """List the metrics of the main table: JCT, wait, makespan and the utilisation of the most contended resource.
+    """List the metrics of the main table: that of the answer, the other declared ones, and those of the topic."""
+    answer = answer_column(comparison)
+    keys = [(answer.metric, answer.part), *(comparison.primary[:_MOST_DECLARED] if comparison.declared else ())]
+    keys += leading_metrics(comparison.defined) or _topic_keys(comparison, answer)
+    # Policies that serve preferences unequally do not play by the same rules.
+    keys += [(name, "") for name in PREFERENCES]
+    return [
+        Column(metric, part, display_name(comparison.metrics[metric], part))
+        for metric, part in dict.fromkeys(keys)
+        if (metric, part) in comparison.defined or metric == "makespan"
+    ]
 
-    A replay without times has scheduled pods, utilisation and fragmentation instead.
-    """
-    busiest = comparison.resources[:1]
-    if leading := leading_metrics(comparison.defined):
-        keys = leading
-    elif comparison.timed:
-        chosen = {name.rpartition("_")[0] for name, _ in comparison.primary}
-        wait = "pending" if "pending" in chosen and "job_wait" not in chosen else "job_wait"
-        keys = [(name, "") for name in ("job_completion_mean", f"{wait}_mean", f"{wait}_p99", "makespan")]
-        keys += [("allocation_mean", resource) for resource in busiest]
-    else:
-        keys = [
-            ("scheduled_pods", ""),
-            *((name, r) for r in busiest for name in ("allocation_final", "stranded_final")),
-        ]
-    return [Column(m, p, display_name(comparison.metrics[m], p)) for m, p in keys if m in comparison.metrics]
+
+def _topic_keys(comparison: Comparison, answer: Column) -> list[tuple[str, str]]:
+    texts = comparison.question.topic.columns
+    if not comparison.timed and comparison.question.topic is not FILL:
+        texts = ("scheduled_pods", "allocation_final.{resource}", "stranded_final.{resource}")
+    tested = {name.rpartition("_")[0] for name, _ in comparison.primary}
+    if "pending" in tested and "job_wait" not in tested:
+        texts = tuple(text.replace("job_wait", "pending") for text in texts)
+    resource = answer.part if answer.metric == IDLE else next(iter(comparison.resources), "")
+    return [(name, part) for name, _, part in (text.format(resource=resource).partition(".") for text in texts)]
 
 
 def other_primary_columns(comparison: Comparison) -> list[Column]:
@@ -148,17 +154,23 @@ def _is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
 
 
 def gaps_beside(comparison: Comparison, policy: str, workload: str, column: Column) -> dict[str, Gap]:
-    """Return a policy's shortfalls, except those that a metric itself measures: idle capacity is work not done."""
-    gaps = comparison.shortfalls(policy, workload)
+    """Return what bars a policy from winning a metric. Idle capacity is itself work not done, so that is no bar."""
+    gaps = comparison.idling(policy, workload, column.metric, column.part) | comparison.shortfalls(policy, workload)
     scarce = {work.resource for work in comparison.work.get((policy, workload), {}).values()}
     if column.metric == IDLE and scarce == {column.part}:
         return {other: gap for other, gap in gaps.items() if isinstance(gap, Violation)}
     return gaps
 
 
-def work_mark(row: Mapping[str, Any]) -> str:
-    """Return the mark of a difference that favours the side that did less work."""
-    return "" if row["comparable"] else UNEQUAL_WORK
+def work_mark(comparison: Comparison, row: Mapping[Any, Any]) -> str:
+    """Return the mark of a difference that favours the side that did less work.
+
+    Where idle capacity is the question, it is the work, and the headline has already weighed it.
+    """
+    if row["comparable"]:
+        return ""
+    is_about_idling = comparison.question.topic is FILL and row["family"] != "primary" and "less work" in row["note"]
+    return "" if is_about_idling else UNEQUAL_WORK
 
 
 def legends(comparison: Comparison) -> list[str]:
@@ -166,39 +178,34 @@ def legends(comparison: Comparison) -> list[str]:
     rows = comparison.frame[comparison.frame["metric"] != "unscheduled_by_reason"]
     used = {
         OTHER_PODS_LEGEND: any(_is_of_subset(comparison, row) for row in rows.to_dict("records")),
-        UNEQUAL_WORK_LEGEND: not rows["comparable"].all(),
+        UNEQUAL_WORK_LEGEND: any(work_mark(comparison, row) for row in rows.to_dict("records")),
     }
     return [legend for legend, is_used in used.items() if is_used]
 
 
-def separating_column(comparison: Comparison) -> Column:
-    """Return the metric of the main finding: the first headline metric in which the policies differ.
+def answer_column(comparison: Comparison) -> Column:
+    """Return the metric of the headline: that of the question or, if all policies tie in it, the next tested one.
 
-    Unless the experiment chose that metric, the first with a significant gain or loss takes precedence. The Holm
-    correction covers this selection.
+    A policy under study is judged by the first metric that the experiment names, even in a tie. The Holm correction
+    covers this selection.
     """
     columns = headline_columns(comparison)
-    chosen = comparison.primary
-    if not comparison.declared:
-        chosen = (*asked_about(comparison.results.experiment), *idle_capacity(comparison.results))
-    differing = []
-    for column in columns:
-        verdicts = set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}
-        if not verdicts:
-            continue
-        if (column.metric, column.part) in chosen or verdicts & {"better", "worse", INCOMPARABLE}:
+    tested = {(column.metric, column.part): column for column in columns}
+    candidates = [tested[key] for key in comparison.primary]
+    if comparison.declared and comparison.results.plan.get("focus"):
+        candidates = candidates[:1]
+    elif not comparison.declared:
+        candidates += [column for column in columns if column not in candidates]
+
+    for column in candidates:
+        if set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}:
             return column
-        differing.append(column)
     # Policies that tie in the windows may differ in the jobs outside them.
-    outside = [
-        column
-        for column in columns
-        if any(
-            (one := comparison.estimate(*at, column.metric, column.part)) and one.is_contradicted
-            for at in comparison.cells
-        )
-    ]
-    return (differing or outside or columns)[0]
+    for column in candidates:
+        estimates = (comparison.estimate(*at, column.metric, column.part) for at in comparison.cells)
+        if any(estimate and estimate.is_contradicted for estimate in estimates):
+            return column
+    return (candidates or columns)[0]
 
 
 def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:

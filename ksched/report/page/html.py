@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -17,13 +18,19 @@ from ksched.report.data.results import Run
 from ksched.report.page import markup, summary, validity
 from ksched.report.page.headlines import (
     Column,
+    answer_column,
     legends,
     main_columns,
     other_primary_columns,
-    separating_column,
 )
 from ksched.report.page.numbers import NOTHING, scale
-from ksched.report.page.overview import describe_workload, describe_workloads, policy_descriptions, table_notes
+from ksched.report.page.overview import (
+    describe_workload,
+    describe_workloads,
+    notation,
+    policy_descriptions,
+    table_notes,
+)
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import (
     Cell,
@@ -46,7 +53,7 @@ if TYPE_CHECKING:
     from jinja2 import Template
 
 MOST_HEADS = 5
-"""Primary metrics shown below the main table."""
+"""Primary metrics that get a table of their own."""
 SPEC_BUDGET = 2_500_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MOST_CARDS = 12
@@ -70,14 +77,18 @@ def render(
     figures = _within_budget(figures, sections)
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
     own: Sequence[charts.Figure] = () if multiple else figures.get(comparison.workloads[0], ())
-    # For a single workload the overview shows sweeps, which are more informative than individual runs.
-    picture = (overview or [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own])[:1]
+    own_figures = [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own]
+    explaining = [one for name in comparison.question.topic.figures for one in own_figures if one[1].name == name]
+    # A sweep says more than the runs at one of its points.
+    picture = overview[:1] or explaining or own_figures[:1]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
     return _template("report.html.j2").render(
         name=comparison.results.name,
         question=comparison.results.question,
-        finding=summary.finding(comparison),
+        finding=summary.headline(comparison),
+        method=summary.method(comparison),
+        notation=notation(comparison),
         explanation=explanation(comparison),
         context=_context(comparison),
         warnings=validity.warnings(comparison),
@@ -188,9 +199,11 @@ def _matrices(comparison: Comparison, main: Sequence[Column], others: Sequence[C
     """Build the main table and that of the other primary metrics; with several workloads, also one per metric."""
     tables = [policy_table(comparison, main, comparison.workloads)]
     if len(comparison.workloads) > 1:
-        columns = dict.fromkeys([separating_column(comparison), *others])
+        columns = dict.fromkeys([answer_column(comparison), *others])
         return tables + [workload_table(comparison, column) for column in columns]
-    return tables + ([policy_table(comparison, others, comparison.workloads)] if others else [])
+    if others:
+        tables.append(replace(policy_table(comparison, others, comparison.workloads), title="Other tested metrics"))
+    return tables
 
 
 def _workload(

@@ -10,7 +10,7 @@ from typing import Any
 from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
 from ksched.report.analysis.comparison import Comparison, change_between
-from ksched.report.page.headlines import Column, cell, column_scale
+from ksched.report.page.headlines import Column, cell, column_scale, gaps_beside
 from ksched.report.page.terms import clause
 from ksched.report.page.validity import rule_conflict
 from ksched.report.statistics.samples import differences as paired_changes
@@ -58,13 +58,13 @@ def leaders(comparison: Comparison, workload: str, column: Column) -> Leaders | 
     sign = -1 if better == "lower" else 1
     rows = {policy: comparison.row(policy, workload, column.metric, column.part) for policy in differences}
     gains = {policy: sign * row["diff"] if row else 0.0 for policy, row in rows.items()}
-    eligible = [policy for policy in gains if not comparison.shortfalls(policy, workload)]
+    eligible = [policy for policy in gains if not gaps_beside(comparison, policy, workload, column)]
     if not eligible:
         return None
     best = max(eligible, key=gains.__getitem__)
     excluded = tuple(policy for policy in gains if policy not in eligible and gains[policy] >= gains[best])
     others = [policy for policy in eligible if policy != best]
-    if workload in comparison.continuous:
+    if workload in comparison.continuous | comparison.separate:
         equal = tuple(p for p in others if gains[p] == gains[best])
     else:
         pairs = {p: statistics.matched(differences[best], differences[p]) for p in others}
@@ -93,7 +93,10 @@ def _defined(differences: dict[str, float]) -> dict[str, float]:
 def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison | None:
     """Rank policies over the workloads where all have a value; None below FEWEST_WORKLOADS or FEWEST_POLICIES. Policies
     that did less work rank behind the others. Variants of one resampled trace share its luck, and are not ranked."""
-    traces = [next(iter(comparison.runs[workload].values()))[0].trace["name"] for workload in comparison.resampled]
+    traces = [
+        next(iter(comparison.runs[workload].values()))[0].trace["name"]
+        for workload in [*comparison.resampled, *comparison.separate]
+    ]
     if len(set(traces)) < len(traces):
         return None
     better = comparison.metrics[column.metric].better
@@ -101,7 +104,10 @@ def ranks(comparison: Comparison, column: Column) -> statistics.RankComparison |
     complete = []
     for workload in comparison.workloads:
         keys = [
-            (len(comparison.shortfalls(p, workload)), sign * comparison.mean(p, workload, column.metric, column.part))
+            (
+                len(gaps_beside(comparison, p, workload, column)),
+                sign * comparison.mean(p, workload, column.metric, column.part),
+            )
             for p in comparison.policies
         ]
         if not any(math.isnan(value) for _, value in keys) and not rule_conflict(comparison, [workload]):

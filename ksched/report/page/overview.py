@@ -14,17 +14,22 @@ from ksched.report.analysis.diagnosis import count_suspensions, is_synthetic, se
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS
 from ksched.report.data.results import SEED_AXIS
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.headlines import Column, is_all_resampled, separating_column
+from ksched.report.page.headlines import Column, answer_column, change_name, is_all_resampled
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
-from ksched.result_directory.layout import POLICIES_FILE, read_json
+from ksched.result_directory.layout import POLICIES_FILE, SEPARATE_PERIOD, read_json
 from ksched.units import SECOND
 
 MOST_NAMED = 3
 """Workloads that are described on the first screen."""
 _ORIGINS = {True: "synthetic", False: "real or imported trace", None: "origin not recorded"}
 _DAY_US = 86_400_000_000
-_VARIED = {"period": "periods of the trace", "window": "windows of the trace", "draw": "draws of the generator"}
+_VARIED = {
+    SEPARATE_PERIOD: "separate periods of the trace",
+    "period": "periods of the trace",
+    "window": "windows of the trace",
+    "draw": "draws of the generator",
+}
 
 
 def workload_title(comparison: Comparison, workload: str) -> str:
@@ -54,7 +59,7 @@ def describe_workload(comparison: Comparison, workload: str) -> str:
         fmean(getattr(p, name) for p in profiles) for name in ("jobs", "pods", "nodes", "span_s")
     )
     if run.replicate:
-        per_replicate = "" if workload in comparison.resampled else f", mean per {run.replicate['kind']}"
+        per_replicate = "" if workload in comparison.of_whole_replays else f", mean per {run.replicate['kind']}"
         text += f", measured {run.replicate['kind']}s" if workload in comparison.continuous else per_replicate
     text += f": {nouns.count(round(jobs), 'job', ',')} ({nouns.count(round(pods), 'pod', ',')})"
     text += f" on {nouns.count(round(nodes), 'node', ',')}"
@@ -83,6 +88,11 @@ def scope(comparison: Comparison) -> str:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
             opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
+        elif comparison.replicate_kinds.keys() == comparison.separate:
+            opening = (
+                f"Values are those of the whole replay. Intervals describe one of its {count} periods, replayed "
+                "separately from a well-packed start, so they can exclude the whole replay's change."
+            )
         elif comparison.resampled:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
@@ -95,7 +105,7 @@ def scope(comparison: Comparison) -> str:
         subject = f"On {listed(fixed)}, the" if sentences else "The"
         effect = f"vary {listed(list(aspects))}" if aspects else "replay the same jobs"
         sentences.append(f"{subject} {count} seeds {effect}, {only}.")
-    return " ".join([*sentences, *_percentile_note(comparison, [separating_column(comparison)])])
+    return " ".join([*sentences, *_percentile_note(comparison, [answer_column(comparison)])])
 
 
 def suspension_cost(comparison: Comparison) -> list[str]:
@@ -135,30 +145,37 @@ def _resampled_parts(comparison: Comparison, workload: str) -> str:
 
 def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     """Label percentiles that are averaged over runs. Those of the windows of a replay are pooled."""
-    if len(comparison.seeds) < 2 or {*comparison.continuous, *comparison.resampled} >= set(comparison.workloads):
+    if len(comparison.seeds) < 2 or comparison.of_whole_replays >= set(comparison.workloads):
         return []
     if not any(re.search(r"_p\d+$", column.metric) for column in columns):
         return []
     return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
+def notation(comparison: Comparison) -> str:
+    """Say in one sentence what the numbers below a table's values are."""
+    if not len(comparison.frame):
+        return ""
+    if comparison.frame["p_typical"].isna().all():
+        return f"Below each value is its change from {comparison.baseline} (pp: percentage points)."
+    return (
+        f"Below each value is its {change_name(comparison)} from {comparison.baseline} (pp: percentage points), with "
+        "a 95% confidence interval in brackets."
+    )
+
+
 def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
-    """Explain the notation of a table, and those of its metrics that are easily misread."""
+    """Explain the verdicts of a table, and those of its metrics that are easily misread."""
     notes = []
-    if len(comparison.frame) and comparison.frame["p_typical"].isna().all():
-        notes.append(f"Below each value: the difference from {comparison.baseline}; pp: percentage points.")
-    elif len(comparison.frame) and is_all_resampled(comparison):
+    if len(comparison.frame) and comparison.frame["p_typical"].notna().any():
         notes.append(
-            f"Below each value: the change from {comparison.baseline} [95% bootstrap CI, unadjusted]; pp: percentage "
-            f"points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction)."
+            f"Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction); intervals are unadjusted."
         )
-    elif len(comparison.frame):
-        notes.append(
-            f"Below each value: the typical change from {comparison.baseline} [95% CI over "
-            f"{comparison.replicate_name}s that differ, unadjusted] or, without a CI, the change of the mean; pp: "
-            f"percentage points. Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction). Any "
-            "counts are of better, tied and worse replicates. The typical change can differ in sign from the mean's."
-        )
+        if not is_all_resampled(comparison):
+            notes.append(
+                f"Counts are of better, tied and worse {comparison.replicate_name}s. The typical change leaves out "
+                "ties, and can differ in sign from the mean's. A change without an interval is that of the mean."
+            )
     notes += _percentile_note(comparison, columns)
     for column in columns:
         if column.metric == "makespan":

@@ -7,7 +7,7 @@ import math
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.recorded import Figures, mismatches
 from ksched.report.page.focus import focused_policies
-from ksched.report.page.headlines import separating_column
+from ksched.report.page.headlines import answer_column
 from ksched.report.page.numbers import capitalised, listed, scale
 
 MISMATCH = "The replay differs from the record"
@@ -80,7 +80,7 @@ def _rival(comparison: Comparison, workload: str) -> str | None:
     if not others or not len(comparison.frame):
         return None
     focused = focused_policies(comparison)
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     sign = -1 if comparison.metrics[column.metric].better == "higher" else 1
 
     def rank(policy: str) -> tuple[bool, bool, bool, float]:

@@ -14,13 +14,17 @@ from rich.text import Text
 
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import not_printed
+from ksched.question import PREFERENCES
+from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import dump_warnings, summary, validity
+from ksched.report.page.evidence import TRADE_OFF
 from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import (
     Column,
+    answer_column,
     cell,
     change_name,
     column_name,
@@ -30,7 +34,6 @@ from ksched.report.page.headlines import (
     main_columns,
     other_primary_columns,
     rows_of,
-    separating_column,
 )
 from ksched.report.page.numbers import has_typical, listed
 from ksched.report.page.overview import workload_title
@@ -58,7 +61,7 @@ class _Block(NamedTuple):
 
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
-    sentences = re.split(r"(?<=\.) ", summary.main_finding(comparison))
+    sentences = re.split(r"(?<=\.) ", f"{summary.main_finding(comparison)} {summary.method(comparison)}".strip())
     sentences[0] = f"{mismatch_sentence(comparison)} {sentences[0]}".strip()  # the first is never left out
     causes = list(map(Text, explanation(comparison)))
     blocks, warnings = list(_blocks(comparison, _MOST_POLICIES)), validity.warnings(comparison, with_notes=False)
@@ -99,8 +102,10 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     shown[1] *= fits(*shown)
     if not fits(*shown):
         sentences.append("More with --verbose.")
-    while len(sentences) > 2 and not fits(*shown):
-        del sentences[-2]
+    disclosures = (TRADE_OFF, "Against ", *foresight(comparison.results))
+    for sentence in reversed(sentences[1:-1]):
+        if not sentence.startswith(disclosures) and not fits(*shown):
+            sentences.remove(sentence)
     if not fits(*shown) and (record := record_sentences(comparison)):
         causes = [Text(record[0])]
     for part, most in ((1, len(warnings)), (0, min(2, len(blocks))), (2, len(notes)), (0, len(blocks))):
@@ -115,7 +120,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
 def _objections(comparison: Comparison, finding: str) -> Iterator[str]:
     """Say why significant changes of the main metric have no verdict, unless the ``finding`` does."""
     names_by_reason: dict[str, list[str]] = {}
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     for workload in comparison.workloads:
         where = f" on {workload_title(comparison, workload)}" if len(comparison.workloads) > 1 else ""
         for policy in comparison.policies[1:]:
@@ -128,8 +133,8 @@ def _objections(comparison: Comparison, finding: str) -> Iterator[str]:
 
 
 def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
-    """Yield the metric of the finding on each workload; for one workload also JCT and the other primary metrics."""
-    lead = separating_column(comparison)
+    """Yield the metric of the finding on each workload; for one workload also its costs and the other tested ones."""
+    lead = answer_column(comparison)
     if len(comparison.workloads) > 1:
         name = column_name(comparison, lead)
         for one in comparison.workloads[:MOST_LINES]:
@@ -142,7 +147,8 @@ def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
     tested.sort(key=lambda one: "worse" not in set(rows_of(comparison.frame, one)["verdict"]))
     # A policy under study may buy its mean with the tail, which is shown even if it is not tested.
     tails = [one for one in main if one.metric.endswith("_p99") and focused_policies(comparison)]
-    for column in dict.fromkeys([lead, *main[:1], *tested, *tails]):
+    costs = [one for one in main if one.metric in ("job_completion_mean", *PREFERENCES)]
+    for column in dict.fromkeys([lead, *(costs or main[1:2]), *tested, *tails]):
         if column == lead or set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}:
             yield _Block(column.title, _rows(comparison, comparison.workloads[0], column, policies))
 

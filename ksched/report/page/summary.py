@@ -9,16 +9,27 @@ from dataclasses import dataclass
 from typing import Any
 
 from ksched import features
+from ksched.question import PLACEMENT
 from ksched.report.analysis import diagnosis
+from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.analysis.rules import Violation
 from ksched.report.data.results import POLICY_AXIS
-from ksched.report.page.evidence import evidence, qualified, resolution, trade_off, whole_note
-from ksched.report.page.focus import finding_column, focus_finding
+from ksched.report.page.evidence import (
+    evidence,
+    large_losses,
+    losses_over_workloads,
+    qualified,
+    resolution,
+    trade_off,
+    whole_note,
+)
+from ksched.report.page.focus import focus_finding
 from ksched.report.page.headlines import (
     HEADLINES,
     Column,
+    answer_column,
     cell,
     change_name,
     column_name,
@@ -27,7 +38,6 @@ from ksched.report.page.headlines import (
     headline_columns,
     mean_text,
     rows_of,
-    separating_column,
 )
 from ksched.report.page.leaders import Leaders, is_contradicted, leaders, overtakers, ranks, whole_sentence
 from ksched.report.page.numbers import Scale, change, has_typical, listed, row_scale
@@ -106,33 +116,60 @@ def _untested(comparison: Comparison, row: Row) -> str:
 
 
 def finding(comparison: Comparison) -> str:
-    """State the headline: the main finding, after a warning if the replay does not match the record."""
+    """State the headline and its scope."""
+    return " ".join(filter(None, [headline(comparison), method(comparison)]))
+
+
+def headline(comparison: Comparison) -> str:
+    """State the answer, after a warning if the replay does not match the record."""
     return f"{mismatch_sentence(comparison)} {main_finding(comparison)}".strip()
 
 
+def method(comparison: Comparison) -> str:
+    """State what the replicates vary, unless a feature words the answer."""
+    return scope(comparison) if len(comparison.frame) and not _feature_finding(comparison) else ""
+
+
 def main_finding(comparison: Comparison) -> str:
-    """State the main finding and its scope, after a sentence for each policy that placed no pod or did less work."""
+    """Answer the question. Broken rules come before the answer; less work and foresight qualify it."""
+    if unanswered := _unanswered(comparison):
+        return unanswered
     focus = "" if rule_conflict(comparison) else focus_finding(comparison)
-    is_unfair = any(_broke_a_rule(comparison, comparison.policies, workload) for workload in comparison.workloads)
-    if not (comparison.declared or is_unfair):
-        for module in features.modules("report"):
-            if hasattr(module, "finding") and (own := module.finding(comparison)):
-                return f"{focus} {own}".strip()
+    if own := _feature_finding(comparison):
+        return " ".join(filter(None, [focus, own, *foresight(comparison.results)]))
     empty = diagnosis.sentences(comparison.refusals, comparison.policies, comparison.workloads)
-    limits = [scope(comparison)] if len(comparison.frame) else []
     best = _best_variants(comparison) if comparison.variants and len(comparison.frame) else []
     axes = [] if POLICY_AXIS in comparison.compared else [f"Comparing values of {listed(comparison.compared)}."]
     contradictions = _contradictions(comparison) if len(comparison.frame) else []
-    work = [*empty, *less_work_sentences(comparison)]
-    answer = [focus, *work] if focus else [*work, _answer(comparison)]
-    return " ".join([*axes, *answer, *suspension_cost(comparison), *contradictions, *best, *limits])
+    violations, less_work = _work_sentences(comparison)
+    answer = (
+        [*violations, focus, *empty, *less_work] if focus else [*empty, *violations, *less_work, _answer(comparison)]
+    )
+    answer += foresight(comparison.results)
+    return " ".join([*axes, *answer, *suspension_cost(comparison), *contradictions, *best])
 
 
-def less_work_sentences(comparison: Comparison) -> list[str]:
-    """Report which policies broke a rule or did less work than another, and by how much."""
+def _unanswered(comparison: Comparison) -> str:
+    """Say that no metric which the experiment names has a value; "" if one has."""
+    if not comparison.declared or comparison.primary or comparison.refusals:
+        return ""
+    names = comparison.question.metrics
+    return f"No answer: {listed(names)} {'has' if len(names) == 1 else 'have'} no value in any run."
+
+
+def _feature_finding(comparison: Comparison) -> str:
+    is_unfair = any(_broke_a_rule(comparison, comparison.policies, workload) for workload in comparison.workloads)
+    if comparison.declared or is_unfair:
+        return ""
+    modules = (module for module in features.modules("report") if hasattr(module, "finding"))
+    return next(filter(None, (module.finding(comparison) for module in modules)), "")
+
+
+def _work_sentences(comparison: Comparison) -> tuple[list[str], list[str]]:
+    """Report which policies broke a rule, and which did less work than another and by how much."""
     sentences = {}
     violations = []
-    column = finding_column(comparison)
+    column = answer_column(comparison)
     for policy in comparison.policies:
         # A policy that placed no pod has a sentence of its own.
         workloads = [
@@ -150,10 +187,10 @@ def less_work_sentences(comparison: Comparison) -> list[str]:
         more = f", and less than another policy on {len(workloads) - 1} more" if len(workloads) > 1 else ""
         sentences[policy] = f"{policy} did less work than {other}{scope} ({gap}){more}."
     if len(sentences) <= _MOST_EXPLAINED:
-        return [*violations, *sentences.values()]
+        return violations, list(sentences.values())
     first, *rest = sentences
     names = listed(rest) if len(rest) <= _MOST_LISTED else f"{len(rest)} more policies"
-    return [*violations, sentences[first], f"{names} also did less work than another policy."]
+    return violations, [sentences[first], f"{names} also did less work than another policy."]
 
 
 def _broke_a_rule(comparison: Comparison, policies: Sequence[str], workload: str) -> bool:
@@ -163,7 +200,7 @@ def _broke_a_rule(comparison: Comparison, policies: Sequence[str], workload: str
 
 def _contradictions(comparison: Comparison) -> list[str]:
     """State the differences over all jobs in the metric of the finding, where they contradict the measured ones."""
-    column, rows = separating_column(comparison), []
+    column, rows = answer_column(comparison), []
     for workload in comparison.workloads:
         ahead = leaders(comparison, workload, column)
         disputed = (ahead.best, *ahead.overtakers) if ahead and ahead.overtakers else ()
@@ -177,7 +214,7 @@ def _contradictions(comparison: Comparison) -> list[str]:
 
 def _best_variants(comparison: Comparison) -> list[str]:
     """Name, for each policy that has variants, the axis values with the best mean in the metric of the finding."""
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     metric = comparison.metrics[column.metric]
     sign, sentences = -1 if metric.better == "higher" else 1, []
     for workload in comparison.workloads[:MOST_NAMED] if metric.better != "none" else ():
@@ -186,7 +223,7 @@ def _best_variants(comparison: Comparison) -> list[str]:
             axes = comparison.cells.get((policy, workload), {})
             mean = comparison.mean(policy, workload, column.metric, column.part)
             if axes.keys() & set(comparison.variants) and not (
-                math.isnan(mean) or comparison.shortfalls(policy, workload)
+                math.isnan(mean) or gaps_beside(comparison, policy, workload, column)
             ):
                 families.setdefault(joined(axes, comparison.compared), {})[policy] = sign * mean
         for family, means in list(families.items())[:MOST_NAMED]:
@@ -217,14 +254,14 @@ def _answer(comparison: Comparison) -> str:
         return "No difference: every metric is equal under all policies."
     if conflict := rule_conflict(comparison):
         return f"No winner: {conflict}"
-    column = separating_column(comparison)
+    column = answer_column(comparison)
     if len(comparison.workloads) > 1:
         return _finding_across(comparison, column)
     workload = comparison.workloads[0]
     ahead = leaders(comparison, workload, column)
     name = column_name(comparison, column)
     if ahead is None:
-        if all(comparison.shortfalls(policy, workload) for policy in comparison.policies):
+        if all(gaps_beside(comparison, policy, workload, column) for policy in comparison.policies):
             if _broke_a_rule(comparison, comparison.policies, workload):
                 return "No winner: each policy broke a rule, or left work undone that another did."
             return "No winner: each policy left work undone that another did."
@@ -323,7 +360,9 @@ def _policy_ahead(comparison: Comparison, workload: str, column: Column, ahead: 
         wording += f"; {note}"
     wording += f".{evidence(comparison, row)}"
     jct = comparison.row(ahead.best, workload, "job_completion_mean")
-    if jct is not None and jct is not row:
+    # A large loss is a trade-off, and where no job waits there is nothing to tell.
+    is_plain = jct not in large_losses(comparison, workload, ahead.best)
+    if jct is not None and jct is not row and is_plain and (jct["diff"] or comparison.question.topic is not PLACEMENT):
         amount = (
             f"{'typically ' * (has_typical(jct) and not is_resampled(jct))}{change(jct)}" if jct["diff"] else "equal"
         )
@@ -366,6 +405,7 @@ def _finding_across(comparison: Comparison, column: Column) -> str:
             f"{most} of {len(comparison.workloads)} workloads and worse on {worse if any(lost) else 'none'}"
         )
         wording += "; no other policy is better on as many." if len(wins) > len(best) and not excluded else "."
+        wording += losses_over_workloads(comparison, best[0])
     return f"{wording}{_rank_sentence(comparison, column)}"
 
 

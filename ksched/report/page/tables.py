@@ -124,7 +124,7 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
         return Cell(own, "equal", "equal")
     verdict = "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]]
     verdict = f"{verdict} ({counts})" if verdict and (counts := replicate_counts(row)) else verdict
-    return Cell(own, change(row, shown) + work_mark(row), str(row["verdict"]), _hint(row), verdict)
+    return Cell(own, change(row, shown) + work_mark(comparison, row), str(row["verdict"]), _hint(row), verdict)
 
 
 def _hint(row: Mapping[str, Any]) -> str:
@@ -165,20 +165,20 @@ def job_counts(comparison: Comparison) -> Matrix:
         state: [_total(comparison, policy, f"{state}_jobs") for policy in comparison.policies]
         for state in (*_ALWAYS, *_UNLESS_ZERO)
     }
-    counts = {state: values for state, values in counts.items() if state in _ALWAYS or any(values)}
+    always = _ALWAYS if comparison.timed else ("submitted", "still_running", "never_started")  # no job ends
+    counts = {state: values for state, values in counts.items() if state in always or any(values)}
     is_whole = all(math.isclose(value, round(value)) for values in counts.values() for value in values)
     # Enough decimals that one job in one seed does not round to zero.
     shown = Scale(1.0, 0 if is_whole else len(str(len(comparison.seeds) - 1)), "")
-    heads = [
-        "placed" if state == "still_running" and not comparison.timed else state.replace("_", " ") for state in counts
-    ]
+    names = {} if comparison.timed else {"still_running": "placed", "never_started": "not placed"}
+    heads = [names.get(state, state.replace("_", " ")) for state in counts]
     rows = [
         (policy, [Cell(shown.plain(values[i])) for values in counts.values()])
         for i, policy in enumerate(comparison.policies)
     ]
     workloads = len(comparison.workloads)
     corner = "jobs" if workloads == 1 else f"jobs of {workloads} workloads"
-    is_mean = len(comparison.seeds) > 1 and len({*comparison.continuous, *comparison.resampled}) < workloads
+    is_mean = len(comparison.seeds) > 1 and len(comparison.of_whole_replays) < workloads
     return Matrix("", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if is_mean else corner)
 
 

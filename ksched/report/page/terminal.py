@@ -15,12 +15,12 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
 from ksched.report.page import summary, validity
 from ksched.report.page.headlines import (
+    answer_column,
     legends,
     main_columns,
     other_primary_columns,
-    separating_column,
 )
-from ksched.report.page.overview import describe_workloads, policy_descriptions, table_notes
+from ksched.report.page.overview import describe_workloads, notation, policy_descriptions, table_notes
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import (
     Cell,
@@ -75,12 +75,12 @@ def comparison_table(
     columns = [*main_columns(comparison), *other_primary_columns(comparison)]
     columns += metric_columns(comparison, ["wasted_work", *costs])
     is_long = len(comparison.cells) > MOST_WRAPPED_ROWS
-    columns = list(dict.fromkeys([separating_column(comparison), *columns] if is_long else columns))
+    columns = list(dict.fromkeys([answer_column(comparison), *columns] if is_long else columns))
     matrix = policy_table(comparison, columns, comparison.workloads)
     tables = _tables(matrix, width)[: 1 if is_long else None]
     parts += [part for table in tables for part in (table, "")]
     printed = "".join(str(cell) for table in tables for column in table.columns for cell in column.cells)
-    notes = table_notes(comparison, columns[: sum(len(table.columns) - 1 for table in tables)])
+    notes = [notation(comparison), *table_notes(comparison, columns[: sum(len(table.columns) - 1 for table in tables)])]
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
     parts.append(Text(" ".join(notes), style="dim"))
     return Group(*parts, *divergence_lines(comparison, divergence))

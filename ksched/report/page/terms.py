@@ -52,6 +52,10 @@ TERMS: Mapping[str, str] = {
         for statistic in ("mean", "p99")
     },
     "idle_final": "idle {part} capacity",
+    "nodes_in_use_mean": "nodes in use",
+    "nodes_in_use_max": "nodes in use at the peak",
+    "preferences_met": "preferences met",
+    "untolerated_taints": "pods on untolerated taints",
     "pending_censored": "pods with censored wait",
     "unscheduled_by_reason": "unscheduled pods ({part})",
     "goodput": "{part} goodput",

@@ -9,14 +9,16 @@ from collections.abc import Iterable, Mapping, Sequence
 import pandas as pd
 
 from ksched.common.significance import fewest_replicates
+from ksched.question import PLACEMENT, replicates_for
+from ksched.report.analysis.advantages import ignored_preferences
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
-from ksched.report.analysis.periods import CONGESTED, TESTED_METRICS, UNTESTED_METRIC
-from ksched.report.analysis.primary import leading_metrics, plain_name, spellings
+from ksched.report.analysis.periods import CONGESTED, UNTESTED_METRIC
+from ksched.report.analysis.primary import leading_metrics
 from ksched.report.analysis.rules import HANDOVER, KEY, Rules, preempt_differently
 from ksched.report.analysis.work import TOLERANCE, rules_by_seed
 from ksched.report.data.windows import method_warnings
-from ksched.report.metrics.registry import RESOURCE_NAMES, all_metrics
+from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.headlines import is_all_resampled, ordered
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
@@ -41,7 +43,8 @@ def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[
 
     ``short`` has the texts that replace notes of an import where a run repeats them; an empty one omits the note.
     """
-    found = [*_incomplete(comparison), *_of_imports(comparison), *rule_warnings(comparison)]
+    found = [*_incomplete(comparison), *_without_values(comparison), *ignored_preferences(comparison.results)]
+    found += [*_of_imports(comparison), *rule_warnings(comparison)]
     found += of_runs(comparison, short)
     if cannot_separate(comparison):
         found.append(
@@ -80,6 +83,15 @@ def _incomplete(comparison: Comparison) -> list[str]:
         missing = results.planned - done - len(results.failed)
         found.append(f"{missing} of {results.planned} planned runs have not finished; this report covers {done}.")
     return found
+
+
+def _without_values(comparison: Comparison) -> list[str]:
+    """Name the declared metrics that no run has, where others answer the question."""
+    if not (comparison.declared and comparison.primary):
+        return []
+    answered = {name for key in comparison.primary for name in (key[0], ".".join(key))}
+    missing = [name for name in comparison.question.metrics if name not in (*answered, *comparison.failed_metrics)]
+    return [f"No run has a value of {listed(missing)}."] if missing else []
 
 
 def _of_imports(comparison: Comparison) -> list[str]:
@@ -161,7 +173,7 @@ def _never_ran(comparison: Comparison) -> list[str]:
         missed = float(means.get(("unscheduled_pods", ""), 0.0))
         if missed:
             total = missed + float(means.get(("scheduled_pods", ""), 0.0))
-            if not comparison.resampled:
+            if not (comparison.resampled or comparison.separate):
                 total = _per_replay(comparison, comparison.censoring, policy, "created")
             reasons = means[means.index.get_level_values("metric") == "unscheduled_by_reason"].droplevel("metric")
             shown = scale("pods", total).plain if missed >= 1 else "{:,.2f}".format
@@ -187,6 +199,7 @@ def _same_outcome(comparison: Comparison) -> list[str]:
     overlap = comparison.overlap
     if (
         leading_metrics(comparison.defined)
+        or comparison.question.topic is PLACEMENT
         or not len(overlap)
         or overlap["retimed"].any()
         or not overlap["moved"].any()
@@ -258,16 +271,24 @@ def _periods(comparison: Comparison) -> list[str]:
     warnings = []
     if congested := list(rows["policy"][notes.str.startswith(CONGESTED)].unique()):
         warnings.append(f"No verdict on {listed(congested)}: {CONGESTED}. {capitalised(_USE_DRAWS)}.")
-    if comparison.declared and (text := untested_by_periods(rows["metric"][notes.str.startswith(UNTESTED_METRIC)])):
+    untested = rows["metric"][notes.str.startswith(UNTESTED_METRIC)]
+    if not comparison.declared:
+        untested = untested[untested == comparison.question.metric]
+    if text := untested_by_periods(untested, comparison.replicate_name):
         warnings.append(f"{capitalised(text)}.")
     return warnings
 
 
-def untested_by_periods(metrics: Iterable[str]) -> str:
-    """Say which of some metrics get no verdict from periods; "" if all do."""
-    tested = spellings({name: metric for name, metric in all_metrics().items() if name in TESTED_METRICS})
-    untested = [name for name in dict.fromkeys(metrics) if plain_name(name) not in tested]
-    return f"periods give no verdict on {listed(untested)}; {_USE_DRAWS}" if untested else ""
+def untested_by_periods(metrics: Iterable[str], kind: str) -> str:
+    """Say which of some metrics get no verdict from periods of a kind, and what gives one; "" if all do."""
+    key = f"{kind.replace(' ', '_')}s"
+    untested = [name for name in dict.fromkeys(metrics) if replicates_for(name) != key]
+    if not untested:
+        return ""
+    remedy = _USE_DRAWS
+    if replicates_for(untested[0]) == "separate_periods":
+        remedy = "for one, use `replicates: {separate_periods: 8}`"
+    return f"{kind}s give no verdict on {listed(untested)}; {remedy}"
 
 
 def describe_seed_variation(comparison: Comparison) -> str:
@@ -275,6 +296,7 @@ def describe_seed_variation(comparison: Comparison) -> str:
     labels = dict.fromkeys(str(run.replicate["label"]) for run in comparison.results.finished if run.replicate)
     if not labels:
         return "Intervals cover variation between seeds, not between workloads."
+    labels.pop("the trace itself", None)
     if is_all_resampled(comparison):
         return (
             "Intervals cover the luck of one recording: its draws give the standard error, which more "

@@ -18,35 +18,60 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.question import PLACEMENT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
+from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 
-MOST_ROWS = 24
-MOST_BINS = 40
+MOST_ROWS = 80
+MOST_BINS = 48
 FEWEST_CELLS = 200
 CELL_BUDGET = 24_000
 """Cells of all heat maps of one report; more maps get coarser, so that the page stays small."""
+MOST_GROUPS = 6
+_SHADE_STEP = 5
+"""Percentage points. Neighbouring cells of one shade are drawn as one."""
 
 
 @dataclass(frozen=True)
 class NodeUse:
-    """``cells``: columns policy, row, bin, allocated (percent of the row's capacity, mean over the bin). ``labels``:
-    the row labels. ``width`` of a bin: seconds, or percent of arrived demand; bins start at 0."""
+    """The allocation of rows of nodes over bins of time.
 
-    seed: str
+    Attributes:
+        replicate: The name of the run that is shown.
+        width: The length of a bin: seconds, or percent of arrived demand. Bins start at 0.
+        labels: The name of each row.
+        groups: The first row of each group of nodes, by the preferred labels that they have; empty without groups.
+        is_merged: Whether a row has several nodes. Each policy then sorts a group's nodes by their mean allocation.
+        cells: The columns policy, row, bin, allocated (percent of the row's capacity, mean over the bin).
+    """
+
+    replicate: str
     resource: str
     timed: bool
     width: float
     labels: tuple[str, ...]
+    groups: dict[str, int]
+    is_merged: bool
     cells: pd.DataFrame
+
+    def stretches(self) -> pd.DataFrame:
+        """Join the cells of a row that have one shade, up to the bin ``until``. Empty cells are left out."""
+        shade = np.ceil(self.cells["allocated"].round(6) / _SHADE_STEP) * _SHADE_STEP
+        begins = (shade != shade.shift()) | (self.cells["bin"] == 0)
+        lengths = np.bincount(begins.cumsum())[1:]
+        joined = self.cells.assign(allocated=shade)[begins]
+        joined = joined.assign(until=joined["bin"] + lengths)
+        # A policy without any cell would lose its panel.
+        return joined[(joined["allocated"] > 0) | ((joined["row"] == 0) & (joined["bin"] == 0))]
 
 
 def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | None:
-    """Compute the allocation per group of nodes and time of one seed, the first that all policies share.
+    """Compute the allocation per row of nodes and time of one seed, the first that all policies share.
 
-    Nodes of the same kind are adjacent, and each row merges as many neighbours as needed. None when there are more maps
+    Nodes with the same preferred labels are adjacent, and within these those of one kind. None when there are more maps
     than the budget allows, or nothing to show.
     """
     size = _size(len(comparison.policies) * len(comparison.workloads))
@@ -55,34 +80,48 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
         return None
     tables = {policy: comparison.tables(run) for policy, run in runs.items()}
     first = next(iter(tables.values()))
-    nodes = _nodes(first.nodes, resource)
+    nodes = _nodes(pd.concat([one.nodes for one in tables.values()]), resource)
     if not len(nodes):
         return None
     timed = first.run.pending_time_meaningful
-    end = min(_end(t, resource, timed) for t in tables.values())
+    end = min(_end(one, resource, timed) for one in tables.values())
+    if comparison.question.topic is PLACEMENT:
+        end = last_arrival_us(first.replay) / 1e6 or end
     if not end > 0:
         return None
-    rows, bins = min(size[0], len(nodes)), size[1]
-    group = np.arange(len(nodes)) * rows // len(nodes)
+
+    most_rows, bins = size
+    row_of = _rows(nodes["group"], most_rows)
+    rows = int(row_of[-1]) + 1
+    is_merged = rows < len(nodes)
     edges = np.linspace(0, end, bins + 1)
-    capacity = np.bincount(group, weights=nodes["capacity"].to_numpy(dtype=np.float64), minlength=rows)
-    found = []
+    frames = []
     for policy, one in tables.items():
-        held = _held(one, resource, timed, dict(zip(nodes["node"], group, strict=True)), rows, edges)
-        share = 100 * held / capacity[:, None]
-        found.append(
-            pd.DataFrame(
-                {
-                    "policy": policy,
-                    "row": np.repeat(np.arange(rows), bins),
-                    "bin": np.tile(np.arange(bins), rows),
-                    "allocated": share.ravel(),
-                }
-            )
-        )
-    seed = next(iter(runs.values())).axes.get("seed", "")
-    width = float(edges[1] - edges[0])
-    return NodeUse(seed, resource, timed, width, _labels(nodes, group, rows), pd.concat(found, ignore_index=True))
+        held = _held(one, resource, timed, pd.Index(nodes["node"]), edges)
+        capacity = nodes["capacity"].to_numpy()
+        if is_merged:  # a mean of full and empty nodes would look like half-full ones
+            order = np.lexsort((-held.sum(axis=1) / capacity, pd.factorize(nodes["group"])[0]))
+            held = held[order]
+            capacity = capacity[order]
+        firsts = np.flatnonzero(np.diff(row_of, prepend=-1))
+        share = 100 * np.add.reduceat(held, firsts) / np.add.reduceat(capacity, firsts)[:, None]
+        cells = {"row": np.repeat(np.arange(rows), bins), "bin": np.tile(np.arange(bins), rows)}
+        frames.append(pd.DataFrame({"policy": policy, **cells, "allocated": share.ravel()}))
+
+    groups = {str(name): int(row_of[position]) for position, name in nodes["group"].drop_duplicates().items()}
+    counts = np.bincount(row_of)
+    labels = [f"{count} nodes" for count in counts] if is_merged else nodes["node"].astype(str).tolist()
+    replicate = "whole replay" if workload in comparison.of_whole_replays else f"seed {first.run.axes.get('seed', '')}"
+    return NodeUse(
+        replicate,
+        resource,
+        timed,
+        float(edges[1] - edges[0]),
+        tuple(labels),
+        groups if len(groups) > 1 else {},
+        is_merged,
+        pd.concat(frames, ignore_index=True),
+    )
 
 
 def _size(maps: int) -> tuple[int, int] | None:
@@ -94,6 +133,15 @@ def _size(maps: int) -> tuple[int, int] | None:
     return int(MOST_ROWS * shrink), int(MOST_BINS * shrink)
 
 
+def _rows(groups: pd.Series[str], most: int) -> npt.NDArray[np.int64]:
+    """Give each node its row. No row mixes groups, and each group has at least one."""
+    sizes = groups.value_counts(sort=False).to_numpy()
+    shares = np.clip(sizes * (most - len(sizes)) // len(groups) + 1, 1, sizes) if len(groups) > most else sizes
+    firsts = np.cumsum(shares) - shares
+    parts = zip(firsts, shares, sizes, strict=True)
+    return np.concatenate([first + np.arange(size) * rows // size for first, rows, size in parts])
+
+
 def first_replicate(runs: dict[str, list[Run]]) -> dict[str, Run]:
     """Pick each policy's run with the first shared seed, or else its own first."""
     by_seed = {policy: {run.axes.get("seed", ""): run for run in group} for policy, group in runs.items()}
@@ -102,14 +150,16 @@ def first_replicate(runs: dict[str, list[Run]]) -> dict[str, Run]:
 
 
 def _nodes(nodes: pd.DataFrame, resource: str) -> pd.DataFrame:
-    """Return columns node, kind, capacity of the nodes that have the resource, the same kinds side by side."""
+    """Return the columns node, group and capacity of the nodes that have the resource, in the order of the rows."""
     kind = [c for c in ("gpu_model", "gpu_count", "cpu_milli", "memory_b") if c in nodes.columns]
-    kept = nodes.loc[node_capacity(nodes, resource) > 0].copy()
+    kept = nodes.loc[node_capacity(nodes, resource) > 0].drop_duplicates("node", keep="last").copy()
+    labels = kept["preferred_labels"].astype(str) if "preferred_labels" in kept else pd.Series("", kept.index)
+    kept["group"] = labels.replace("", "other") if labels.nunique() <= MOST_GROUPS else "other"
+    kept["is_other"] = kept["group"] == "other"
     kept["natural"] = [node_sort_key(str(name)) for name in kept["node"]]
-    kept = kept.sort_values([*kind, "natural"], kind="stable").drop_duplicates("node", keep="last")
-    kept["kind"] = [str(model) for model in kept["gpu_model"]] if "gpu_model" in kept else ""
+    kept = kept.sort_values(["is_other", "group", *kind, "natural"], kind="stable")
     kept["capacity"] = node_capacity(kept, resource).astype("float64")
-    return kept[["node", "kind", "capacity"]].reset_index(drop=True)
+    return kept[["node", "group", "capacity"]].reset_index(drop=True)
 
 
 def node_sort_key(name: str) -> str:
@@ -130,33 +180,27 @@ def _arrived(tables: RunTables, resource: str) -> Floats:
     return np.asarray(100 * demand / float(_nodes(tables.nodes, resource)["capacity"].sum()))
 
 
-def _held(tables: RunTables, resource: str, timed: bool, group_of: dict[str, int], rows: int, edges: Floats) -> Floats:
-    """Compute the mean amount held per group and bin, float64[rows, bins]."""
+def _held(tables: RunTables, resource: str, timed: bool, nodes: pd.Index[str], edges: Floats) -> Floats:
+    """Compute the mean amount held per node and bin, float64[nodes, bins]."""
     if timed:
         held_by = node_intervals(tables.with_warm_up)
-        names, amounts = tables.nodes["node"].take(held_by["row"].to_numpy()), held_by[resource]
+        rows = nodes.get_indexer(pd.Index(tables.nodes["node"]))[held_by["row"].to_numpy()]
+        amounts = held_by[resource]
         start, stop = (held_by[name].to_numpy() / 1e6 for name in ("begin", "end"))
     else:
-        names, amounts = tables.pods["node"], tables.pods[REQUEST[resource]] * tables.held_node
-        start, stop = _arrived(tables, resource), np.full(len(names), np.inf)
-    known = names.isin(list(group_of)).to_numpy()
-    group = np.array([group_of[node] for node in names[known].tolist()], dtype=np.intp)
+        rows = nodes.get_indexer(pd.Index(tables.pods["node"]))
+        amounts = tables.pods[REQUEST[resource]] * tables.held_node
+        start, stop = _arrived(tables, resource), np.full(len(rows), np.inf)
+    known = rows >= 0
     amount, start, stop = amounts.to_numpy(dtype=np.float64)[known], start[known], stop[known]
-    # A group's allocation integrated up to each edge; differences give the bins.
-    integrals = [np.bincount(group, amount * np.clip(edge - start, 0, stop - start), minlength=rows) for edge in edges]
+    # A node's allocation integrated up to each edge; differences give the bins.
+    integrals = [
+        np.bincount(rows[known], amount * np.clip(edge - start, 0, stop - start), minlength=len(nodes))
+        for edge in edges
+    ]
     stacked: Floats = np.stack(integrals)
     held: Floats = (stacked[1:] - stacked[:-1]).T / (edges[1:] - edges[:-1])
     return held
-
-
-def _labels(nodes: pd.DataFrame, group: npt.NDArray[np.int64], rows: int) -> tuple[str, ...]:
-    """Label each row with its first node and the number of others."""
-    labels = []
-    for row in range(rows):
-        inside = nodes["node"].to_numpy()[group == row]
-        name = str(inside[0])
-        labels.append(name if len(inside) == 1 else f"{name} +{len(inside) - 1}")
-    return tuple(labels)
 
 
 BAR_BUDGET = 400_000

@@ -80,7 +80,7 @@ def queue_length(comparison: Comparison, workload: str) -> pd.DataFrame:
         total = integral(created[waited], left[waited], np.ones(waited.sum()), edges)
         return ((np.diff(total) / np.diff(edges)).round(9).clip(min=0),)
 
-    return _binned(comparison, workload, "pods", ["Pending pods"], pending, until=max)
+    return binned(comparison, workload, "pods", ["Pending pods"], pending, until=max)
 
 
 def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
@@ -190,10 +190,10 @@ def over_time(
 
     ``curves`` takes a run's table and the bin edges and returns each panel's values, NaN where undefined.
     """
-    return _binned(comparison, workload, table, panels, lambda run, edges: curves(run.run.table(table), edges), min)
+    return binned(comparison, workload, table, panels, lambda run, edges: curves(run.run.table(table), edges), min)
 
 
-def _binned(
+def binned(
     comparison: Comparison,
     workload: str,
     table: str,

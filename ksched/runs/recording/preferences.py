@@ -88,7 +88,8 @@ class Preferences:
         return {key for preference in self.distinct for key in preference.label_keys}
 
 
-def _soft_taints(node: Node) -> tuple[Taint, ...]:
+def soft_taints(node: Node) -> tuple[Taint, ...]:
+    """Return a node's PreferNoSchedule taints."""
     return tuple(taint for taint in node.spec.taints if taint.effect == PREFER_NO_SCHEDULE)
 
 
@@ -110,10 +111,10 @@ class NodeVersions:
     def changed(self, node: Node, t_us: int) -> None:
         """Record that a node joined or was updated."""
         version = self._current.get(node.name)
-        taints = _soft_taints(node)
+        taints = soft_taints(node)
         if version is not None:
             before = self._nodes[version]
-            if before.metadata.labels == node.metadata.labels and _soft_taints(before) == taints:
+            if before.metadata.labels == node.metadata.labels and soft_taints(before) == taints:
                 return
             self._ends_us[version] = t_us
         self.has_soft_taints |= bool(taints)
@@ -144,7 +145,7 @@ class NodeVersions:
         best = np.full(len(codes), NEVER)
         untolerated = np.full(len(codes), NEVER)
         versions = self._versions_at(nodes, times_us)
-        taints = [_soft_taints(node) for node in self._nodes]
+        taints = [soft_taints(node) for node in self._nodes]
         order = np.argsort(codes, kind="stable")
         distinct, firsts = np.unique(codes[order], return_index=True)
         for code, rows in zip(distinct.tolist(), np.split(order, firsts[1:]), strict=False):

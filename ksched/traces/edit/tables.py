@@ -104,10 +104,8 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     end_us = ENDLESS if end is None else time_of(end, manifest)
     if end_us <= start_us:
         raise InputError("the window ends before it begins")
-    started = np.where(valid(pods, "t_start"), column(pods, "t_start"), submit)
+    started, over = _recorded_stays(pods)
     run, has_run = column(pods, "run_us"), valid(pods, "run_us")
-    over = np.where(has_run, started + run, ENDLESS)
-    over = np.where(valid(pods, "t_end"), column(pods, "t_end"), over)
     keep = (submit < end_us) & ((submit >= start_us) | (over > start_us))
     if not keep.any():
         hint = f"pods are submitted from {submit.min() / 3.6e9:.4g}h to {submit.max() / 3.6e9:.4g}h"
@@ -123,6 +121,27 @@ def window(tables: Tables, manifest: Manifest, begin: str | None, end: str | Non
     summary = f"{int(keep.sum()):,} of {len(keep):,} pods, {int(running.sum()):,} of them running at its beginning"
     result = with_moved_absences(result, lambda time: time - start_us)
     return Change(_machines(result, start_us, end_us), summary, start_us)
+
+
+def _recorded_stays(pods: pa.Table) -> tuple[Array, Array]:
+    """Return when each pod started and ended, or would have without a wait."""
+    started = np.where(valid(pods, "t_start"), column(pods, "t_start"), column(pods, "t_submit"))
+    over = np.where(valid(pods, "run_us"), started + column(pods, "run_us"), ENDLESS)
+    return started, np.where(valid(pods, "t_end"), column(pods, "t_end"), over)
+
+
+def jobs_of_period(tables: Tables, begin_us: int, end_us: int) -> Tables:
+    """Keep the jobs that arrive or run in a period, at their recorded times.
+
+    The trace's first job stays too. It starts a replay's clock, so faults and prices keep their times.
+    """
+    pods = tables["pods"]
+    submit = column(pods, "t_submit")
+    _, over = _recorded_stays(pods)
+    is_active = (submit < end_us) & ((submit >= begin_us) | (over > begin_us))
+    is_active[submit.argmin()] = True
+    owners = workload_rows(tables)
+    return keep_pods(tables, np.isin(owners, owners[is_active]))
 
 
 def _submitted_with_pods(tables: Tables, workloads: pa.Table) -> pa.Table:

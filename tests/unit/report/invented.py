@@ -46,7 +46,9 @@ def invented(
     run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="", config={}, trace={})
     nothing = pd.DataFrame(columns=["policy"])
     done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
-    grid = SimpleNamespace(of=lambda workload: [], continuous=(), resampled={}, baseline=policies[0])
+    grid = SimpleNamespace(
+        of=lambda workload: [], continuous=set(), separate=set(), resampled=set(), baseline=policies[0]
+    )
     estimates = _estimates(grid, known, frame, Collected())
     return Comparison(
         results=SimpleNamespace(

@@ -14,7 +14,7 @@ import pytest
 from ksched.report import Comparison, compare, open_results
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_variation
 from ksched.report.page import summary, terms, validity
-from ksched.report.page.headlines import Column, mean_text, separating_column
+from ksched.report.page.headlines import Column, answer_column, mean_text
 from ksched.report.page.leaders import leaders, ranks
 from ksched.report.page.numbers import change, scale
 from ksched.report.page.tables import metric_cell
@@ -80,7 +80,7 @@ def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metr
     row = comparison.row("other", "demo", "pending_mean")
     assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
     assert summary.finding(replace(comparison, declared=True)) == Mentions("p99", "3 metrics")
-    assert separating_column(replace(comparison, declared=False)).metric == "pending_mean"
+    assert answer_column(replace(comparison, declared=False)).metric == "pending_mean"
 
 
 @pytest.mark.slow
@@ -230,13 +230,13 @@ def test_ranks_name_all_who_lead() -> None:
         return {"default": {"pending_mean": around(100)}, "one": {"pending_mean": one}, "two": {"pending_mean": two}}
 
     comparison = invented({f"t{i}": workload(i) for i in range(8)})
-    found = ranks(comparison, separating_column(comparison))
+    found = ranks(comparison, answer_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
     assert summary.finding(comparison) == Mentions(
         "one", "two", "better", "default", "8 of 8", "worse", "none", "rank", "one", "two", "not significant"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
-    assert ranks(few, separating_column(few)) is None
+    assert ranks(few, answer_column(few)) is None
 
 
 @pytest.mark.slow

@@ -37,10 +37,11 @@ from collections.abc import Iterator
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.sections import costs, explanation, fairness, times
+from ksched.report.page.sections import costs, explanation, fairness, placement, times
 from ksched.report.page.tables import Section
 
 SECTIONS = (
+    placement.sparse_nodes_section,
     explanation.cause_section,
     times.jct_section,
     explanation.bounds_section,

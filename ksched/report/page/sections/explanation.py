@@ -8,13 +8,14 @@ from statistics import fmean
 import pandas as pd
 
 from ksched import features
+from ksched.question import COST, PLACEMENT
 from ksched.report.analysis.bounds import MEANINGS, lower_bounds
 from ksched.report.analysis.causes import SPLIT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.focus import focused_policies
-from ksched.report.page.headlines import Column, column_name, column_scale, separating_column
+from ksched.report.page.headlines import Column, answer_column, column_name, column_scale, gaps_beside
 from ksched.report.page.leaders import leaders
 from ksched.report.page.numbers import NOTHING, capitalised, scale
 from ksched.report.page.record_check import record_sentences
@@ -32,7 +33,9 @@ _MOST_OFFSET = 0.1
 
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
-    column = separating_column(comparison)
+    if comparison.question.topic in (PLACEMENT, COST):
+        return None
+    column = answer_column(comparison)
     policies = focused_policies(comparison) or comparison.policies[1:]
     is_about_jct = "completion" in column.metric
     for metric in sorted(SPLIT, key=lambda name: ("completion" in name) != is_about_jct):
@@ -153,13 +156,16 @@ def bounds_of(comparison: Comparison, workload: str) -> dict[str, float]:
 def gap_closed(comparison: Comparison, policy: str, workload: str, metric: str, bound: float) -> float:
     """Return the share of the baseline's distance to a bound that a policy closes; NaN without a distance."""
     own, base = (comparison.mean(one, workload, metric) for one in (policy, comparison.baseline))
-    is_fair = not comparison.shortfalls(policy, workload)
+    is_fair = not gaps_beside(comparison, policy, workload, Column(metric, "", ""))
     return (base - own) / (base - bound) if is_fair and base - bound > 1e-9 * abs(base) else math.nan
 
 
 def bounds_section(comparison: Comparison, workload: str) -> Section | None:
     """Tabulate each bound beside the policies' values."""
-    if not (bounds := bounds_of(comparison, workload)):
+    bounds = bounds_of(comparison, workload)
+    if comparison.question.topic is not PLACEMENT:
+        bounds = {name: bound for name, bound in bounds.items() if not name.startswith("nodes_in_use")}
+    if not bounds:
         return None
     columns = [Column(name, "", display_name(comparison.metrics[name])) for name in bounds]
     scales = {one.metric: column_scale(comparison, [one], [workload]) for one in columns}

@@ -1,0 +1,96 @@
+"""Disclose what a policy had that others, or a real scheduler, lack: true run times, and freedom from preferences."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from statistics import fmean
+
+from ksched.report.data.results import POLICY_AXIS, Results, Run, RunTables
+from ksched.report.metrics.placement import preferences_met, untolerated_taints
+from ksched.report.page.numbers import listed
+
+_FORESIGHT = {"exact": "the exact run times", "derived": "estimates made from the true run times"}
+_PREFERENCES = {
+    "TaintToleration": "PreferNoSchedule taints",
+    "NodeAffinity": "preferred node affinity",
+    "InterPodAffinity": "preferred pod affinity",
+    "PodTopologySpread": "soft topology spread",
+}
+"""By the default score that serves them."""
+_MEASURES = {"TaintToleration": untolerated_taints, "NodeAffinity": preferences_met}
+_MARGIN_PP = 1.0
+_MOST_NAMED = 4
+
+
+def advantages(results: Results) -> list[str]:
+    """Return the sentences of :func:`foresight` and of :func:`ignored_preferences`."""
+    return [*foresight(results), *ignored_preferences(results)]
+
+
+def foresight(results: Results) -> list[str]:
+    """Name the policies that read true run times, or estimates made from them."""
+    sentences = []
+    for kind, what in _FORESIGHT.items():
+        readers = [name for name, runs in _by_policy(results).items() if any(_read(run) == kind for run in runs)]
+        if readers:
+            sentences.append(f"{_names(readers)} read {what}, which a real scheduler does not know.")
+    return sentences
+
+
+def _read(run: Run) -> str:
+    return str(run.facts.get("foresight", ""))
+
+
+def ignored_preferences(results: Results) -> list[str]:
+    """Warn of the policies that have no score for a preference in the input, and say how to keep the default ones."""
+    by_policy = _by_policy(results)
+    ignoring: dict[tuple[str, ...], list[str]] = {}
+    for policy, runs in by_policy.items():
+        lacking = (score for score in _PREFERENCES if any(score in run.facts.get("unscored", ()) for run in runs))
+        scores = tuple(score for score in lacking if not _serves_it_itself(policy, score, by_policy))
+        if scores:
+            ignoring.setdefault(scores, []).append(policy)
+
+    warnings = []
+    for scores, policies in ignoring.items():
+        verb = "does" if len(policies) == 1 else "do"
+        ignored = " or ".join(_PREFERENCES[score] for score in scores)
+        warnings.append(
+            f"{_names(policies)} {verb} not score the input's {ignored}, as the default profile does. To keep that, "
+            f"add {'+'.join(scores)} to the policy, or write default+POLICY."
+        )
+    return warnings
+
+
+def _serves_it_itself(policy: str, score: str, by_policy: dict[str, list[Run]]) -> bool:
+    """Return whether a user's own score serves a preference as well as the policies that have the default score."""
+    if score not in _MEASURES or not any(run.facts.get("has_own_score") for run in by_policy[policy]):
+        return False
+    keeping = [runs for runs in by_policy.values() if not any(score in run.facts.get("unscored", ()) for run in runs)]
+    usual = max((_missed(runs, score) for runs in keeping), default=0.0)
+    return _missed(by_policy[policy], score) <= usual + _MARGIN_PP
+
+
+def _missed(runs: Sequence[Run], score: str) -> float:
+    """Return the percentage of pods whose node goes against a preference, over the first replay of each trace."""
+    metric = _MEASURES[score]
+    firsts = {run.axes.get("trace", ""): run for run in reversed(runs)}
+    values = [metric.function(RunTables(run).replay) for run in firsts.values()]
+    known = [value for value in values if isinstance(value, float) and not math.isnan(value)]
+    if not known:
+        return 0.0
+    return fmean(known) if metric.better == "lower" else 100 - fmean(known)
+
+
+def _by_policy(results: Results) -> dict[str, list[Run]]:
+    runs: dict[str, list[Run]] = {}
+    for run in results.finished:
+        runs.setdefault(run.axes.get(POLICY_AXIS, "the policy"), []).append(run)
+    return runs
+
+
+def _names(policies: list[str]) -> str:
+    if len(policies) <= _MOST_NAMED:
+        return listed(policies)
+    return listed([*policies[: _MOST_NAMED - 1], f"{len(policies) - _MOST_NAMED + 1} more policies"])

@@ -1,0 +1,75 @@
+"""Keep a policy from winning a measure of the cluster's state by leaving the cluster idle.
+
+An empty cluster is balanced, unfragmented and cheap. So a gain in such a metric counts only if the policy had about as
+much work on its nodes during the time that the metric covers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import numpy as np
+
+from ksched.accounting.arrays import Floats
+from ksched.report.analysis.work import Shortfall
+from ksched.report.data.nodes_in_use import arrival_periods, time_within, workload_stays
+from ksched.report.data.occupancy import REQUEST
+from ksched.report.data.results import RunTables
+from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.metrics.registry import Covers, Metric
+
+MOST_IDLING = 0.05
+"""With this much less work, no gain counts."""
+_EXPLAINED_SHARE = 0.5
+"""A smaller gain does not count either if the missing work is this share of it."""
+_MEASURES = (*REQUEST.values(), "pods")
+
+
+def _load(run: RunTables, covers: Covers) -> Floats:
+    """Measure the requests and the number of the placed pods over the time that a metric covers."""
+    stays = workload_stays(run.replay)
+    periods = run.periods_us
+    if covers == "arrivals":
+        periods = arrival_periods(run) or periods
+    elif covers == "total" and not run.run.is_window_of_replay:
+        periods = [(0, run.run.t_end_us)]
+    times = time_within(periods, stays["begin"].to_numpy(), stays["end"].to_numpy())
+    totals = np.array([(times * stays[column].to_numpy()).sum() for column in _MEASURES])
+    duration = sum(end - begin for begin, end in periods)
+    return totals if covers == "total" else totals / max(duration, 1)
+
+
+class Loads:
+    """The work that policies had on their nodes, in the runs added so far."""
+
+    def __init__(self) -> None:
+        self._by_seed: dict[tuple[str, str, Covers], dict[str, Floats]] = {}
+
+    def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Iterable[Metric]) -> None:
+        """Measure a run for those of the metrics that describe the cluster."""
+        if not run.run.pending_time_meaningful:
+            return
+        for covers in {metric.covers for metric in metrics} - {"jobs"}:
+            # Jobs that a placement speeds up need their nodes for less time, which is no idling.
+            if covers != "total" or run.optional("run_times") is None:
+                self._by_seed.setdefault((workload, policy, covers), {})[seed] = _load(run, covers)
+
+    def shortfall(self, workload: str, metric: Metric, values: dict[str, float]) -> Shortfall | None:
+        """Return how far the first of two policies idled, if that may explain its better value; otherwise None."""
+        (policy, value), (other, other_value) = values.items()
+        gain = other_value - value if metric.better == "lower" else value - other_value
+        own = self._by_seed.get((workload, policy, metric.covers), {})
+        others = self._by_seed.get((workload, other, metric.covers), {})
+        seeds = [seed for seed in own if seed in others]
+        if ALL_WINDOWS in seeds:  # the values are those of the trace itself
+            seeds = [ALL_WINDOWS]
+        if not seeds or metric.better == "none" or not gain > 0:
+            return None
+
+        load = np.sum([own[seed] for seed in seeds], axis=0)
+        other_load = np.sum([others[seed] for seed in seeds], axis=0)
+        share = float(np.min(load[other_load > 0] / other_load[other_load > 0], initial=1.0))
+        relative_gain = gain / max(abs(value), abs(other_value))
+        if 1 - share > max(min(MOST_IDLING, _EXPLAINED_SHARE * relative_gain), 1e-9):
+            return Shortfall("load", share, 1.0)
+        return None

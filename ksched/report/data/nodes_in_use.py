@@ -1,0 +1,113 @@
+"""Count the nodes that hold a workload's pods over time, and the fewest that could."""
+
+from __future__ import annotations
+
+import numpy as np
+import pandas as pd
+
+from ksched.accounting.arrays import Floats, Ints
+from ksched.report.data.occupancy import REQUEST, is_daemon, node_capacity, node_intervals
+from ksched.report.data.results import RunTables, once_a_run
+
+Steps = tuple[Ints, Ints]
+"""A step function: times in us, and the value from each to the next. It is 0 before the first."""
+
+
+def _steps(begins: Ints, ends: Ints, amounts: Ints) -> Steps:
+    """Sum amounts that each last from a begin to an end."""
+    times, position = np.unique(np.concatenate([begins, ends, [0]]), return_inverse=True)
+    changes = np.zeros(len(times), dtype=np.int64)
+    np.add.at(changes, position[:-1], np.concatenate([amounts, -amounts]))
+    return times, np.cumsum(changes)
+
+
+def _at(steps: Steps, times: Ints) -> Ints:
+    return steps[1][np.searchsorted(steps[0], times, side="right") - 1]
+
+
+@once_a_run
+def busy_intervals(replay: RunTables) -> pd.DataFrame:
+    """Select the rows of ``node_intervals`` in which a node has a pod other than a DaemonSet's or a static one."""
+    intervals = node_intervals(replay)
+    return intervals[intervals["workload_pods"] > 0]
+
+
+@once_a_run
+def nodes_in_use(replay: RunTables) -> Steps:
+    """Count the nodes in use over time."""
+    busy = busy_intervals(replay)
+    return _steps(busy["begin"].to_numpy(), busy["end"].to_numpy(), np.ones(len(busy), dtype=np.int64))
+
+
+@once_a_run
+def workload_stays(replay: RunTables) -> pd.DataFrame:
+    """List the pods that put a node in use, with the columns ``begin`` and ``end`` (us) of their time on it."""
+    pods = replay.pods[replay.held_node & ~is_daemon(replay)]
+    begin = pods["t_scheduled_us"].to_numpy(dtype=np.int64)
+    end = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=replay.run.t_end_us + 1)
+    return pods.assign(begin=begin, end=np.maximum(begin, end), pods=1)
+
+
+@once_a_run
+def fewest_nodes(replay: RunTables) -> Steps:
+    """Count over time how many of the largest nodes would hold the placed pods, if they could be split and moved."""
+    stays = workload_stays(replay)
+    nodes = replay.nodes
+    capacities = {column: node_capacity(nodes, resource) for resource, column in REQUEST.items()}
+    capacities |= {column: nodes[column].to_numpy() for column in ("pods", "disk_b") if column in nodes}
+    times = np.unique(np.concatenate([stays["begin"], stays["end"], nodes_in_use(replay)[0]]))
+    fewest = np.zeros(len(times), dtype=np.int64)
+    for column, capacity in capacities.items():
+        if capacity.any():
+            demand = _at(_steps(stays["begin"].to_numpy(), stays["end"].to_numpy(), stays[column].to_numpy()), times)
+            held_by_largest = np.concatenate([[0], np.cumsum(np.sort(capacity)[::-1])])
+            fewest = np.maximum(fewest, np.searchsorted(held_by_largest, demand))
+    # The pods of a crashed node are still placed, but put no node in use.
+    return times, np.minimum(fewest, _at(nodes_in_use(replay), times))
+
+
+@once_a_run
+def _arrival_span(replay: RunTables) -> tuple[int, int]:
+    submitted = replay.job_records["t_submit_us"].dropna()
+    if not replay.run.pending_time_meaningful or not len(submitted):
+        return 0, 0
+    return int(submitted.min()), int(submitted.max())
+
+
+def last_arrival_us(replay: RunTables) -> int:
+    """Return when the last job arrived; 0 in a replay without times."""
+    return _arrival_span(replay)[1]
+
+
+def arrival_periods(run: RunTables) -> list[tuple[int, int]]:
+    """Return the measured periods (us) between the first arrival and the last; none if all jobs arrive at once."""
+    first, last = _arrival_span(run.replay)
+    # A separate period ends after its own last arrival.
+    if run.run.replicate.get("measure_to_us") is not None and not run.run.replicate.get("includes_drain"):
+        last = run.interval_us[1] if last > first or run.run.replicate["measure_from_us"] else last
+    periods = [(max(begin, first), min(end, last)) for begin, end in run.periods_us]
+    return [(begin, end) for begin, end in periods if end > begin]
+
+
+def time_within(periods: list[tuple[int, int]], begins: Ints, ends: Ints) -> Floats:
+    """Return how many microseconds from each begin to its end lie in the periods."""
+    total = np.zeros(len(begins))
+    for begin, end in periods:
+        total += (np.minimum(ends, end) - np.maximum(begins, begin)).clip(min=0)
+    return total
+
+
+def mean_and_peak(run: RunTables, steps: Steps) -> tuple[float, float]:
+    """Reduce a count over the :func:`arrival_periods`. Without any, both values are its peak in the whole run."""
+    times, counts = steps
+    periods = arrival_periods(run)
+    if not periods:
+        return float(counts.max()), float(counts.max())
+    until = np.append(times[1:], np.iinfo(np.int64).max)
+    # Equal integrals that were summed over different intervals must compare as equal.
+    mean = round(float(np.average(counts, weights=time_within(periods, times, until))), 10)
+    # The last arrival lasts for no time of the mean, but belongs to the peak.
+    is_seen = time_within(periods, times, until) > 0
+    if periods[-1][1] == last_arrival_us(run.replay):
+        is_seen[np.searchsorted(times, periods[-1][1], side="right") - 1] = True
+    return mean, float(counts[is_seen].max())

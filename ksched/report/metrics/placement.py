@@ -1,0 +1,59 @@
+"""Metrics of placement: the nodes that a workload keeps in use, and how well pods' nodes suit their preferences."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+
+from ksched.report.data.nodes_in_use import mean_and_peak, nodes_in_use
+from ksched.report.data.occupancy import is_daemon, knows_daemons
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import metric
+
+
+def _in_use(run: RunTables) -> tuple[float, float]:
+    if not knows_daemons(run):
+        return math.nan, math.nan
+    return mean_and_peak(run, nodes_in_use(run.replay))
+
+
+@metric("nodes_in_use_mean", title="Nodes in use, mean", unit="nodes", better="lower", covers="arrivals")
+def nodes_in_use_mean(run: RunTables) -> float:
+    """Time-averaged number of nodes with a pod other than a DaemonSet's or a static one, from the first arrival to the
+    last. A crashed node does not count. If all jobs arrive at once, or the replay has no times, this is the peak."""
+    return _in_use(run)[0]
+
+
+@metric("nodes_in_use_max", title="Nodes in use, peak", unit="nodes", better="lower", covers="arrivals")
+def nodes_in_use_max(run: RunTables) -> float:
+    """Highest number of nodes in use from the first arrival to the last."""
+    return _in_use(run)[1]
+
+
+@metric("preferences_met", title="Preferences met", unit="%", better="higher")
+def preferences_met(run: RunTables) -> float:
+    """Share of the pods with a preferred node affinity whose node had the highest weight that any node offered them
+    when they were bound. A replica that never got a node counts once, as unmet."""
+    pods = run.pods
+    if "best_weight" not in pods:
+        return math.nan
+    prefers = pods["best_weight"].notna().to_numpy() & ~is_daemon(run)
+    placed = prefers & run.held_node
+    unplaced = np.setdiff1d(run.replica_rows[prefers], [-1, *run.replica_rows[placed]])
+    total = placed.sum() + len(unplaced)
+    met = (pods["preferred_weight"][placed] == pods["best_weight"][placed]).sum()
+    return 100 * float(met / total) if total else math.nan
+
+
+@metric("untolerated_taints", title="Pods on untolerated taints", unit="%", better="lower")
+def untolerated_taints(run: RunTables) -> float:
+    """Share of the placed pods whose node had a PreferNoSchedule taint that they do not tolerate when they were bound.
+    Pods of DaemonSets and static pods do not count."""
+    if "untolerated_taints" not in run.pods:
+        return math.nan
+    counts = run.pods["untolerated_taints"][run.held_node & ~is_daemon(run)].dropna()
+    return 100 * float((counts > 0).mean()) if len(counts) else math.nan
+
+
+PLACEMENT = (nodes_in_use_mean, nodes_in_use_max, preferences_met, untolerated_taints)
