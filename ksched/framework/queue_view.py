@@ -1,20 +1,23 @@
 """Plugin views of pending pods (``cycle.queue``) and assigned pods (``cycle.running``).
 
-Both are built lazily and cached until a pod is added, removed or changed.
+Both are built when a plugin first reads them, and then follow the changes (:mod:`ksched.tables.pod_store`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
-from typing import Any
+from copy import copy
+from operator import attrgetter
 
 import numpy as np
 
 from ksched.common.times import virtual_time
 from ksched.framework.queue import QueuedPod, SchedulingQueue
+from ksched.framework.queue.entries import NO_SLOT, Listing
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.pod_columns import PodColumns
+from ksched.tables.pod_store import ListedPods, PlacedPods
 from ksched.units import SECOND
 
 
@@ -25,32 +28,36 @@ class QueuedPods(PodColumns):
 
     def __init__(self, waiting: Iterable[tuple[str, QueuedPod]], now: int) -> None:
         waiting = list(waiting)
-        super().__init__([queued.pod for _, queued in waiting])
+        listing = Listing.of([place for place, _ in waiting], [queued for _, queued in waiting])
+        self._list(listing, ListedPods(), now)
+
+    def _list(self, listing: Listing, listed: ListedPods, now: int) -> QueuedPods:
+        slots = listed.slots(list(map(attrgetter("pod"), listing.entries)))
+        self._select(listed.store, slots)
         self._now = now
-        # The queue mutates its entries later, so read these eagerly.
-        self._keep("place", [place for place, _ in waiting], np.str_)
-        self._keep("attempts", [queued.attempts for _, queued in waiting], np.int64)
-        self._keep("since", [queued.first_seen for _, queued in waiting], np.int64)
+        self._made["place"] = readonly(listing.places)
+        self._made["attempts"] = readonly(listing.attempts)
+        self._made["since"] = listing.first_seen
+        return self
 
     def _at(self, now: int) -> QueuedPods:
         """Return the same pods at another time."""
-        return self if now == self._now else self._copy_with(self.pods, now, self._made)
+        if now == self._now:
+            return self
+        other = copy(self)
+        other._now = now
+        return other
 
-    def _after_first(self, count: int) -> QueuedPods:
-        """Return a view without the first ``count`` pods."""
-        rest = {name: column[count:] for name, column in self._made.items()}
-        return self._copy_with(self.pods[count:], self._now, rest)
+    def _only(self, kept: slice | BoolArray) -> QueuedPods:
+        """Return a view of some of the pods."""
+        other = copy(self)
+        other._select(self._store, self._slots[kept])
+        other._made.update({name: readonly(column[kept]) for name, column in self._made.items()})
+        return other
 
     def _without(self, uid: str) -> QueuedPods:
         """Return a view without one pod."""
-        keep = np.array([pod.uid != uid for pod in self.pods], dtype=np.bool_)
-        pods = tuple(pod for pod in self.pods if pod.uid != uid)
-        return self._copy_with(pods, self._now, {name: column[keep] for name, column in self._made.items()})
-
-    def _copy_with(self, pods: tuple[PodView, ...], now: int, columns: dict[str, Any]) -> QueuedPods:
-        other = QueuedPods.__new__(QueuedPods)
-        other.pods, other._now, other._made = pods, now, columns
-        return other
+        return self._only(self.column("ksched uid", attrgetter("uid"), np.str_, is_fixed=True) != uid)
 
     @property
     def place(self) -> StrArray:
@@ -127,23 +134,27 @@ class RunningPods(PodColumns):
         started: Callable[[str], int],
         head_start_s: Callable[[PodView], float] = lambda pod: 0.0,
     ) -> None:
-        placed = [(table.index[name], found.pod.on_node(name)) for name, found in table.pods()]
-        super().__init__([pod for _, pod in placed])
-        self._now = now
         self._started = started
         self._head_start_s = head_start_s
-        self._keep("rows", [row for row, _ in placed], np.intp)
+        self._now = now
+        placed = PlacedPods(table)
+        placed.refresh()
+        self._show(placed)
+
+    def _show(self, placed: PlacedPods) -> None:
+        self._select(placed.store, placed.slots)
+        self._made["rows"] = readonly(placed.rows)
 
     def _at(self, now: int) -> RunningPods:
-        """Return the same pods at another time."""
-        if now == self._now:
-            return self
+        """Return another view of the same pods, which shares their columns."""
         other = RunningPods.__new__(RunningPods)
-        other.pods = self.pods
+        other._store = self._store
+        other._slots = self._slots
+        other._pods = self._pods
         other._made = self._made
-        other._now = now
         other._started = self._started
         other._head_start_s = self._head_start_s
+        other._now = now
         return other
 
     @property
@@ -159,11 +170,11 @@ class RunningPods(PodColumns):
         """
 
         def since(pod: PodView) -> float:
-            text = pod.pod.status.start_time
-            return np.nan if text is None else self._started(text)
+            start_ns = pod.start_ns(self._started)
+            return np.inf if start_ns is None else start_ns
 
-        ran = (self._now - self.column("since", since, np.float64)) / SECOND
-        return np.asarray(np.nan_to_num(ran, copy=False).clip(min=0))
+        ran_ns = self._now - self.column("since", since, np.float64, is_fixed=True)
+        return np.maximum(ran_ns / SECOND, 0.0)
 
     @property
     def estimated_left_s(self) -> FloatArray:
@@ -171,8 +182,8 @@ class RunningPods(PodColumns):
 
         It takes account of the work that earlier attempts have saved, and of the overhead of the start.
         """
-        head_start = self.column("head start", self._head_start_s, np.float64)
-        return np.asarray((self.estimated_run_s - head_start - self.ran_s).clip(min=0))
+        head_start = self.column("head start", self._head_start_s, np.float64, is_fixed=True)
+        return np.maximum(self.estimated_run_s - head_start - self.ran_s, 0.0)
 
 
 class OtherPodsView:
@@ -187,52 +198,55 @@ class OtherPodsView:
         self.started: Callable[[str], int] = virtual_time
         self.head_start_s: Callable[[PodView], float] = lambda pod: 0.0
         """Returns the saved work that a pod begins with, less the overhead of its start."""
-        self.not_admitted: Callable[[], list[tuple[str, QueuedPod]]] = list
-        """Returns the pods that a job policy keeps out of the queue: the same list for as long as they are the same."""
+        self.not_admitted: Callable[[], Listing | None] = lambda: None
+        """Returns the pods that a job policy keeps out of the queue: one object for as long as they are the same."""
         self.before_listing: Callable[[], object] = lambda: None
         """Completes the queue, if pods may have bypassed it."""
-        self._all: tuple[Hashable, object, QueuedPods] | None = None
+        self._listed = ListedPods()
         self._queued = QueuedPods((), 0)
         self._entries: list[QueuedPod] = []
         self._queue_version: tuple[Hashable, int] | None = None
+        self._held_back: Listing | None = None
+        self._placed = PlacedPods(table)
         self._running: RunningPods | None = None
-        self._running_version: Hashable = None
 
     def queued(self, now: int, placing: str) -> QueuedPods:
         """Return the pods that wait, without the one of uid ``placing``."""
         if self.queue is None:
             return self._queued
         self.before_listing()
-        if others := self.not_admitted():
-            if self._all is None or self._all[0] != self.queue.version() or self._all[1] is not others:
-                self._all = (self.queue.version(), others, QueuedPods([*self.queue.waiting(), *others], now))
-            found = self._all[2]._at(now)
-        else:
-            self._refresh(self.queue, now)
-            found = self._queued._at(now)
+        self._refresh(self.queue, now)
+        found = self._queued._at(now)
         current = self.queue.find(placing)
         return found._without(placing) if current is not None and current.waits else found
 
     def _refresh(self, queue: SchedulingQueue, now: int) -> None:
-        before, (rest, active) = self._queue_version, queue.version()
-        self._queue_version = rest, active
-        if before is not None and before[0] == rest:
+        before = self._queue_version
+        rest, active = self._queue_version = queue.version()
+        held_back = self.not_admitted()
+        if before is not None and before[0] == rest and held_back is self._held_back:
             taken = before[1] - active
             if not taken:
                 return
             # Only the active queue became shorter: mostly because its first pods were taken.
-            if not any(entry.waits for entry in self._entries[:taken]):
+            if not any(entry.waits or entry.slot != NO_SLOT for entry in self._entries[:taken]):
                 del self._entries[:taken]
-                self._queued = self._queued._after_first(taken)
+                self._queued = self._queued._only(slice(taken, None))
                 return
-        waiting = list(queue.waiting())
-        self._entries = [queued for _, queued in waiting]
-        self._queued = QueuedPods(waiting, now)
+        listing = queue.listing()
+        if held_back is not None:
+            listing = listing.followed_by(held_back)
+        self._held_back = held_back
+        self._entries = listing.entries
+        self._queued = QueuedPods.__new__(QueuedPods)._list(listing, self._listed, now)
 
     def running(self, now: int) -> RunningPods:
         """Return the pods that have a node."""
-        version = self._table.pods_version
-        if self._running is None or version is None or version != self._running_version:
-            self._running = RunningPods(self._table, now, self.started, self.head_start_s)
-            self._running_version = version
-        return self._running._at(now)
+        has_changed = self._placed.refresh()
+        if self._running is None:
+            self._running = RunningPods(NodeTable(), now, self.started, self.head_start_s)
+        if has_changed or now != self._running._now:
+            self._running = self._running._at(now)  # a plugin may have kept the last one
+        if has_changed:
+            self._running._show(self._placed)
+        return self._running

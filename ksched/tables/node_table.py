@@ -25,7 +25,7 @@ from ksched.objects import CPU, MEMORY, GpuRequest, Node, Pod
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
-from ksched.tables.changes import ChangeLog
+from ksched.tables.changes import ChangeLog, Rows
 from ksched.tables.column import Column
 from ksched.tables.devices import DeviceColumns
 from ksched.tables.fork import Fork
@@ -161,6 +161,8 @@ class NodeTable:
         self._names: tuple[int, StrArray] = (-1, np.array([], dtype=np.str_))
         self._name_ranks: tuple[int, IntArray] = (-1, np.array([], dtype=np.intp))
         self._domains: tuple[int, dict[str, Domains]] = (-1, {})
+        self._limit_totals: dict[str, tuple[tuple[int, ...] | None, Int64Array]] = {}
+        self._annotations: dict[str, tuple[int, StrArray]] = {}
         self._pods: dict[str, dict[str, PlacedPod]] = {}
         self._node_of: dict[str, str] = {}
         self.on_reserve: Callable[[PodView, int, tuple[int, ...]], None] | None = None
@@ -528,6 +530,38 @@ class NodeTable:
         if self._fork is not None and self._fork.quiet:
             return None
         return self.structure, self._usage.position, self.renewed.position
+
+    def rows_with_other_pods(self, version: tuple[int, ...] | None) -> Rows | None:
+        """Return the rows whose pods have changed since a :attr:`pods_version`; None if that may be any row."""
+        if version is None or self.pods_version is None or version[0] != self.structure:
+            return None
+        used = self._usage.touched(version[1])
+        renewed = self.renewed.touched(version[2])
+        return None if used is None or renewed is None else list({*used, *renewed})
+
+    def limit_totals(self, resource: str) -> Int64Array:
+        """Return the sum of the limits of each row's pods, int64[n]. It is valid until the next change."""
+        version, totals = self._limit_totals.get(resource) or (None, np.zeros(0, dtype=np.int64))
+        rows = self.rows_with_other_pods(version)
+        if rows is None:
+            rows = list(range(self.n))
+            totals = np.zeros(self.n, dtype=np.int64)
+        for row in rows:
+            totals[row] = self.limit_total(row, resource)
+        self._limit_totals[resource] = (self.pods_version, totals)
+        return totals
+
+    def limit_total(self, row: int, resource: str) -> int:
+        """Return the sum of the limits of one row's pods."""
+        return sum(placed.pod.limit(resource) for placed in self.pods_on(self.node_names[row]))
+
+    def annotations(self, key: str) -> StrArray:
+        """Return each row's value of an annotation, U[n], cached until a Node changes."""
+        position, values = self._annotations.get(key) or (-1, None)
+        if values is None or position != self.logs[NODE].position:
+            values = readonly(np.array([node.metadata.annotations.get(key, "") for node in self.nodes], dtype=np.str_))
+            self._annotations[key] = (self.logs[NODE].position, values)
+        return values
 
     def pod_counts(self) -> Counter[str]:
         """Return the number of pods on each node of the table, by name."""

@@ -192,9 +192,10 @@ class NodeView:
         return self._table.labels[key].text(self._select)
 
     def annotation(self, key: str) -> StrArray:
-        """Return the value of annotation ``key``, U[n]; "" where the node has none. Slower than :meth:`label`."""
+        """Return the value of annotation ``key``, U[n]; "" where the node has none."""
         note("annotation", key)
-        return np.array([node.metadata.annotations.get(key, "") for node in self.objects], dtype=np.str_)
+        self.reads |= NODE | SPECIFIC
+        return self._table.annotations(key)[self._select].copy()
 
     @property
     def label_keys(self) -> frozenset[str]:
@@ -291,11 +292,12 @@ class NodeView:
         return self._unknown(resource) if row is None else self._table.requested[row][self._select]
 
     def limits(self, resource: str) -> Int64Array:
-        """Return the sum of the limits of the pods on the node, int64[n]. Slower than :meth:`requested`."""
+        """Return the sum of the limits of the pods on the node, int64[n]."""
         self.reads |= USAGE | COUNTED | SPECIFIC
         table = self._table
-        on_nodes = (table.pods_on(table.node_names[row]) for row in self._numbers())
-        return np.array([sum(placed.pod.limit(resource) for placed in pods) for pods in on_nodes], dtype=np.int64)
+        if table.pods_version is None:  # a dry run, whose changes cannot be followed
+            return np.array([table.limit_total(row, resource) for row in self._numbers()], dtype=np.int64)
+        return table.limit_totals(resource)[self._select].copy()
 
     def free(self, resource: str) -> Int64Array:
         """Return allocatable - requested, int64[n]: without the incoming pod; negative on an overcommitted node."""

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 import numpy as np
 import numpy.typing as npt
 
-from ksched.tables.arrays import AnyArray, FloatArray, Int64Array, StrArray, readonly
+from ksched.tables.arrays import AnyArray, FloatArray, Int64Array, IntArray, StrArray, readonly
+from ksched.tables.pod_store import PodStore
 from ksched.tables.pod_view import PodView
 from ksched.tables.unknown_names import note
 
@@ -24,15 +25,29 @@ class PodColumns:
         'p3'
     """
 
-    __slots__ = ("_made", "pods")
+    __slots__ = ("_made", "_pods", "_slots", "_store")
 
     def __init__(self, pods: Iterable[PodView]) -> None:
-        self.pods: tuple[PodView, ...] = tuple(pods)
-        """The pods themselves, for fields without a column."""
+        store = PodStore()
+        store.pods = list(pods)
+        self._select(store, np.arange(len(store.pods)))
+
+    def _select(self, store: PodStore, slots: IntArray) -> None:
+        """Become a view of some slots of a store."""
+        self._store = store
+        self._slots = slots
+        self._pods: tuple[PodView, ...] | None = None
         self._made: dict[str, AnyArray] = {}
 
+    @property
+    def pods(self) -> tuple[PodView, ...]:
+        """The pods themselves, for fields without a column."""
+        if self._pods is None:
+            self._pods = tuple(map(self._store.pods.__getitem__, self._slots.tolist()))
+        return self._pods
+
     def __len__(self) -> int:
-        return len(self.pods)
+        return len(self._slots)
 
     def __iter__(self) -> Iterator[PodView]:
         return iter(self.pods)
@@ -43,16 +58,25 @@ class PodColumns:
     def __repr__(self) -> str:
         return f"<{type(self).__name__}: {len(self)} pods>"
 
-    def column(self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike) -> AnyArray:
+    def column(
+        self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike, *, is_fixed: bool = False
+    ) -> AnyArray:
         """Return ``of_pod(pod)`` of each pod, dtype[n].
 
         Args:
             name: The key under which the column is cached. All plugins share these keys, so choose a distinctive one.
             of_pod: A function of the pod alone, called only if the column is not cached.
             dtype: The type of the array.
+            is_fixed: Whether a value lasts until its own pod changes, which is much faster. Otherwise all values are
+                computed again after any pod has come, changed or gone.
         """
         column = self._made.get(name)
-        return self._keep(name, [of_pod(pod) for pod in self.pods], dtype) if column is None else column
+        if column is not None:
+            return column
+        if not is_fixed:
+            return self._keep(name, [of_pod(pod) for pod in self.pods], dtype)
+        column = self._made[name] = readonly(self._store.column(name, of_pod, dtype)[self._slots])
+        return column
 
     def _keep(self, name: str, values: Sequence[object] | AnyArray, dtype: npt.DTypeLike) -> AnyArray:
         column = self._made[name] = readonly(np.array(values, dtype=dtype))
@@ -60,24 +84,28 @@ class PodColumns:
 
     def request(self, resource: str) -> Int64Array:
         """Return effective requests, int64[n]: millicores of cpu, bytes of memory or storage, else units; default 0."""
-        asked = self.column(f"request {resource}", lambda pod: pod.info.requests.get(resource, 0), np.int64)
+        asked = self.column(
+            f"request {resource}", lambda pod: pod.info.requests.get(resource, 0), np.int64, is_fixed=True
+        )
         if not asked.any():
             note("resource", resource)
         return asked
 
     def limit(self, resource: str) -> Int64Array:
         """Return effective limits, int64[n], in the units of :meth:`request`; 0 where absent."""
-        return self.column(f"limit {resource}", lambda pod: pod.limit(resource), np.int64)
+        return self.column(f"limit {resource}", lambda pod: pod.limit(resource), np.int64, is_fixed=True)
 
     @property
     def gpu_milli(self) -> Int64Array:
         """Total requested milli-GPU, under any GPU resource name, int64[n]."""
-        return self.column("gpu_milli", lambda pod: pod.gpu.total_milli if pod.gpu is not None else 0, np.int64)
+        return self.column(
+            "gpu_milli", lambda pod: pod.gpu.total_milli if pod.gpu is not None else 0, np.int64, is_fixed=True
+        )
 
     @property
     def priority(self) -> Int64Array:
         """spec.priority, int64[n]; 0 where absent."""
-        return self.column("priority", lambda pod: pod.info.priority, np.int64)
+        return self.column("priority", lambda pod: pod.info.priority, np.int64, is_fixed=True)
 
     @property
     def user(self) -> StrArray:
@@ -125,11 +153,11 @@ class PodColumns:
         return self._numbers("estimated_run_s")
 
     def _texts(self, name: str) -> StrArray:
-        return self.column(name, lambda pod: getattr(pod, name) or "", np.str_)
+        return self.column(name, lambda pod: getattr(pod, name) or "", np.str_, is_fixed=True)
 
     def _numbers(self, name: str) -> FloatArray:
         def number(pod: PodView) -> float:
             value = getattr(pod, name, None)
             return np.nan if value is None else value
 
-        return self.column(name, number, np.float64)
+        return self.column(name, number, np.float64, is_fixed=True)

@@ -6,7 +6,7 @@ kept in a :class:`SpecInfo`; a :class:`PodView` adds the pod's own metadata.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields, replace
 from operator import attrgetter
 from typing import NamedTuple
@@ -298,6 +298,16 @@ class PodView:
     def spec(self) -> PodSpec:
         """The pod's spec; immutable and shared with other pods."""
         return self.pod.spec
+
+    @property
+    def version(self) -> object:
+        """An object that is replaced whenever the pod changes; internal."""
+        return self.pod
+
+    def start_ns(self, parse: Callable[[str], int]) -> int | None:
+        """Return status.startTime, given the function that reads timestamps; None if it has none. Internal."""
+        text = self.pod.status.start_time
+        return None if text is None else parse(text)
 
     def showing(self, pod: Pod) -> PodView:
         """Return a view of another version of this pod, whose requests and constraints are the same; internal."""

@@ -13,6 +13,7 @@ from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, JobPlan, JobTable, Outcome, QueuedPod, Status
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
+from ksched.framework.queue.entries import Listing
 from ksched.sim.kernel import SECOND
 from ksched.tables import NODE, PodView
 from ksched.tables.arrays import IntArray
@@ -45,7 +46,7 @@ class JobReports:
         self._had_holds = False
         self.version = 0
         """Changes with the pods that wait."""
-        self._listed: tuple[object, list[tuple[str, QueuedPod]]] = (None, [])
+        self._listed: tuple[object, Listing | None] = (None, None)
         self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
         """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
         self._state = state
@@ -117,21 +118,20 @@ class JobReports:
                     for victim, _ in own.values():
                         recorder.preempted(PodView(state.known(victim) or victim.pod), pod)
 
-    def not_admitted(self) -> list[tuple[str, QueuedPod]]:
-        """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan."""
-        store = self._planner.store
+    def not_admitted(self) -> Listing | None:
+        """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan; None without any."""
         version = (self.version, self._state.progress.version)
         if self._listed[0] != version:
             ids = [] if self._order is None else np.array(self._order[0])[self._order[1]].tolist()
             ranks = {number: rank for rank, number in enumerate(ids)}
-            pods = []
-            jobs = store.by_key.values()
+            entries = []
+            jobs = self._planner.store.by_key.values()
             for job in sorted(jobs, key=lambda job: (ranks.get(job.id, len(ranks)), -job.row.priority, job.id)):
                 for pod in job.held_back():
                     queued = QueuedPod(pod, round(job.row.submit_s * SECOND))
                     queued.attempts = self.attempts.get(pod.uid, 0)
-                    pods.append(("unschedulable", queued))
-            self._listed = (version, pods)
+                    entries.append(queued)
+            self._listed = (version, Listing.of(["unschedulable"] * len(entries), entries) if entries else None)
         return self._listed[1]
 
     def _default_reason(self, job: Job) -> tuple[str, str]:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Any
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
 from ksched.common.row_store import RowStore
 from ksched.tables import PodView
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array, StrArray
 
 if TYPE_CHECKING:
     from ksched.framework.queue.requeueing import Change, Interest
@@ -81,6 +82,31 @@ class QueuedPod:
     def waits(self) -> bool:
         """Whether it is in the queue: neither popped nor deleted."""
         return self.place is not None and self.place is not Place.IN_FLIGHT
+
+
+class Listing(NamedTuple):
+    """Waiting pods in their order, with the values that they have now: the queue changes its entries later."""
+
+    places: StrArray
+    entries: list[QueuedPod]
+    attempts: Int64Array
+    first_seen: Int64Array
+
+    @classmethod
+    def of(cls, places: Sequence[str] | StrArray, entries: list[QueuedPod]) -> Listing:
+        """Read the values of entries."""
+        attempts = np.fromiter(map(attrgetter("attempts"), entries), np.int64, len(entries))
+        first_seen = np.fromiter(map(attrgetter("first_seen"), entries), np.int64, len(entries))
+        return cls(np.asarray(places, dtype=np.str_), entries, attempts, first_seen)
+
+    def followed_by(self, other: Listing) -> Listing:
+        """Append another listing."""
+        return Listing(
+            np.concatenate([self.places, other.places]),
+            self.entries + other.entries,
+            np.concatenate([self.attempts, other.attempts]),
+            np.concatenate([self.first_seen, other.first_seen]),
+        )
 
 
 class Bundle:

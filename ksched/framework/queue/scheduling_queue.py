@@ -11,12 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
-from typing import Any
+from itertools import groupby
+from operator import attrgetter
+from typing import Any, cast
 
 import numpy as np
 
 from ksched.framework.events import ClusterEvent, EventToRegister
-from ksched.framework.queue.entries import NO_SLOT, Bundle, Entry, Members, Place, QueuedPod
+from ksched.framework.queue.entries import NO_SLOT, Bundle, Entry, Listing, Members, Place, QueuedPod
 from ksched.framework.queue.requeueing import (
     Change,
     Interest,
@@ -570,6 +572,30 @@ class SchedulingQueue:
             (Place.GATED, self._pods_in(self._gated.entries())),
         )
         return ((place.value, queued) for place, pods in groups for queued in pods)
+
+    def listing(self) -> Listing:
+        """List what :meth:`waiting` yields, without bringing the objects of bundled pods up to date one by one."""
+        groups = {
+            Place.ACTIVE: self._active.entries(),
+            Place.BACKOFF: self._backoff.entries() if self._errors is self._backoff else self._backing_off(),
+            Place.UNSCHEDULABLE: self._parked.entries(),
+            Place.GATED: self._gated.entries(),
+        }
+        pods: list[QueuedPod] = []
+        sizes = []
+        for entries in groups.values():
+            before = len(pods)
+            for kind, run in groupby(entries, type):
+                if kind is Bundle:
+                    slots = np.concatenate([bundle.slots for bundle in cast(Iterable[Bundle], run)])
+                    pods += map(self.members.pods.__getitem__, slots.tolist())
+                else:
+                    pods += cast(Iterable[QueuedPod], run)
+            sizes.append(len(pods) - before)
+        listing = Listing.of(np.repeat([place.value for place in groups], sizes), pods)
+        slots = np.fromiter(map(attrgetter("slot"), pods), np.int64, len(pods))
+        listing.attempts[slots != NO_SLOT] = self.members.attempts[slots[slots != NO_SLOT]]
+        return listing
 
     def active(self) -> list[PodView]:
         """Return pods in the active queue, next first."""

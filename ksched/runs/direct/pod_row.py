@@ -11,6 +11,7 @@ from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, 
 from ksched.tables import PodView, SpecInfo, unknown_names
 from ksched.tables.unknown_names import watched
 from ksched.traces.replay import Arrival, PodRows
+from ksched.units import SECOND
 
 if TYPE_CHECKING:
     from ksched.runs.direct.jobs import TraceJob
@@ -177,6 +178,17 @@ class PodRow(PodView):
         self.plain_annotations = view.plain_annotations
         self.node_name = view.node_name
         self.nominated_node, self.terminating, self.is_leaving = view.nominated_node, view.terminating, view.is_leaving
+
+    @property
+    def version(self) -> object:
+        """Its object if it is stored as one. A row changes only when it gets its node."""
+        return self.node_name if self.stored is None else self.pod
+
+    def start_ns(self, parse: Callable[[str], int]) -> int | None:
+        """Return status.startTime, which has whole seconds, without building the object."""
+        if self.stored is not None or not self.node_name:
+            return super().start_ns(parse)
+        return self.started_ns // SECOND * SECOND
 
     def count_as_reported(self) -> None:
         """Do nothing: the pods of a trace are never resized."""

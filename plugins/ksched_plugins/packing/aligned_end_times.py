@@ -27,8 +27,9 @@ class AlignedEndTimes:
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:
         """Return minus the delay in seconds, or without a delay 1 / (1 + the seconds to spare), float64[n]."""
-        running, estimate = cycle.running, pod.estimated_run_s
+        running = cycle.running
+        estimate = pod.estimated_run_s
         empty_in = np.zeros(nodes.total_nodes)
-        np.maximum.at(empty_in, running.rows, np.nan_to_num(running.estimated_left_s, nan=_ENDLESS_S))
+        np.maximum.at(empty_in, running.rows, np.fmin(running.estimated_left_s, _ENDLESS_S))
         spare = empty_in[nodes.rows] - (_ENDLESS_S if estimate is None else estimate)
         return np.where(spare < 0, spare, 1 / (1 + np.abs(spare)))

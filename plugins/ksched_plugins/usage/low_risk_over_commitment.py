@@ -81,7 +81,8 @@ def _total(cycle: Cycle, nodes: NodeView, of: Callable[[PodSpec, str], int], res
     def of_spec(info: SpecInfo) -> int:
         return of(info.spec, resource)
 
-    amounts = running.column(f"Trimaran's {of.__name__} {resource}", lambda other: of_spec(other.info), np.int64)
+    key = f"Trimaran's {of.__name__} {resource}"
+    amounts = running.column(key, lambda other: of_spec(other.info), np.int64, is_fixed=True)
     by_row = np.bincount(running.rows, amounts, minlength=int(nodes.rows.max(initial=0)) + 1)
     found: FloatArray = by_row[nodes.rows].astype(np.float64)
     return found

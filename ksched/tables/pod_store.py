@@ -1,0 +1,153 @@
+"""Columns of pods that follow changes: each value is computed once, when a plugin first reads it for that pod."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from itertools import repeat
+
+import numpy as np
+import numpy.typing as npt
+
+from ksched.tables.arrays import AnyArray, IntArray
+from ksched.tables.changes import Rows
+from ksched.tables.node_table import NodeTable, PlacedPod
+from ksched.tables.pod_view import PodView
+
+_SPARE = 256
+"""How many pods that have left a store may hold beyond as many as it has current ones."""
+_NO_SLOTS: IntArray = np.zeros(0, dtype=np.intp)
+
+
+class PodStore:
+    """Pods in numbered slots. A slot is never reused, so a view of some slots stays true for as long as it is kept."""
+
+    def __init__(self) -> None:
+        self.pods: list[PodView] = []
+        self._columns: dict[str, tuple[AnyArray, int]] = {}
+        """By name: an array with room to grow, and the number of slots that it has values for."""
+
+    def column(self, name: str, of_pod: Callable[[PodView], object], dtype: npt.DTypeLike) -> AnyArray:
+        """Return a column by slot, after computing it for the pods that were added since it was last read."""
+        values, filled = self._columns.get(name) or (np.zeros(0, dtype), 0)
+        count = len(self.pods)
+        if filled < count:
+            added = np.array([of_pod(pod) for pod in self.pods[filled:]], dtype=dtype)
+            if count > len(values) or added.itemsize > values.itemsize:  # a text may be longer than all before it
+                grown = np.zeros(2 * count, np.promote_types(values.dtype, added.dtype))
+                grown[:filled] = values[:filled]
+                values = grown
+            values[filled:count] = added
+            self._columns[name] = (values, count)
+        return values
+
+    def is_sparse(self, current: int) -> bool:
+        """Return whether most of its pods have left, given how many have not."""
+        return len(self.pods) > 2 * current + _SPARE
+
+    def only(self, slots: IntArray) -> PodStore:
+        """Return a new store of some slots, which have to be ascending."""
+        store = PodStore()
+        store.pods = list(map(self.pods.__getitem__, slots.tolist()))
+        for name, (values, filled) in self._columns.items():
+            known = slots[slots < filled]
+            store._columns[name] = (values[known], len(known))
+        return store
+
+
+class ListedPods:
+    """Gives the pods of a changing list their slots. A pod that is replaced by another view gets a new one."""
+
+    def __init__(self) -> None:
+        self.store = PodStore()
+        self._slots: dict[PodView, int] = {}
+
+    def slots(self, pods: Sequence[PodView]) -> IntArray:
+        """Return the slots of the list's current pods, and add those that are new to the store."""
+        if self.store.is_sparse(len(pods)):
+            kept = sorted(self._slots[pod] for pod in pods if pod in self._slots)
+            self.store = self.store.only(np.array(kept, dtype=np.intp))
+            self._slots = {pod: slot for slot, pod in enumerate(self.store.pods)}
+        slots = np.fromiter(map(self._slots.get, pods, repeat(-1)), np.intp, len(pods))
+        for position in (slots < 0).nonzero()[0].tolist():
+            slots[position] = self._slots[pods[position]] = len(self.store.pods)
+            self.store.pods.append(pods[position])
+        return slots
+
+
+class PlacedPods:
+    """Follows the pods of a node table, in the order of its rows. It visits only the nodes that have changed.
+
+    Attributes:
+        slots: The slot of each pod in ``store``. A change replaces this array and ``rows``, and never writes to them.
+        rows: The row of each pod's node.
+    """
+
+    def __init__(self, table: NodeTable) -> None:
+        self.store = PodStore()
+        self.slots = _NO_SLOTS
+        self.rows = _NO_SLOTS
+        self._table = table
+        self._version: tuple[int, ...] | None = None
+        self._known: dict[str, dict[PlacedPod, tuple[object, int]]] = {}
+        """By node and pod: the version of the pod that the store has, and its slot."""
+
+    def refresh(self) -> bool:
+        """Catch up with the table, and return whether anything has changed."""
+        version = self._table.pods_version
+        if version is not None and version == self._version:
+            return False
+        changed = self._table.rows_with_other_pods(self._version)
+        self._version = version
+        if changed is None:
+            self._rebuild()
+        else:
+            self._replace(changed)
+        if self.store.is_sparse(len(self.slots)):
+            self._compact()
+        return True
+
+    def _rebuild(self) -> None:
+        known = self._known
+        self._known = {}
+        by_row = [self._slots_on(row, known.get(name, {})) for row, name in enumerate(self._table.node_names)]
+        self.slots = np.array([slot for slots in by_row for slot in slots], dtype=np.intp)
+        self.rows = np.repeat(np.arange(self._table.n), [len(slots) for slots in by_row])
+
+    def _replace(self, changed: Rows) -> None:
+        rows = sorted(map(int, changed))
+        begins = self.rows.searchsorted(rows).tolist()
+        ends = self.rows.searchsorted(rows, side="right").tolist()
+        slot_parts: list[npt.ArrayLike] = []
+        row_parts: list[npt.ArrayLike] = []
+        kept_from = 0
+        for row, begin, end in zip(rows, begins, ends, strict=True):
+            slots = np.array(self._slots_on(row, self._known.get(self._table.node_names[row], {})), dtype=np.intp)
+            slot_parts += (self.slots[kept_from:begin], slots)
+            row_parts += (self.rows[kept_from:begin], np.full(len(slots), row, dtype=np.intp))
+            kept_from = end
+        self.slots = np.concatenate([*slot_parts, self.slots[kept_from:]])
+        self.rows = np.concatenate([*row_parts, self.rows[kept_from:]])
+
+    def _slots_on(self, row: int, known: dict[PlacedPod, tuple[object, int]]) -> list[int]:
+        name = self._table.node_names[row]
+        pods = self.store.pods
+        on_node = self._known[name] = {}
+        slots = []
+        for placed in self._table.pods_on(name):
+            entry = known.get(placed)
+            version = placed.pod.version
+            if entry is None or entry[0] is not version:
+                entry = (version, len(pods))
+                pods.append(placed.pod.on_node(name))
+            on_node[placed] = entry
+            slots.append(entry[1])
+        return slots
+
+    def _compact(self) -> None:
+        kept = np.sort(self.slots)
+        self.store = self.store.only(kept)
+        self.slots = kept.searchsorted(self.slots)
+        new_slots = iter(self.slots.tolist())
+        for name in self._table.node_names:
+            on_node = self._known[name]
+            self._known[name] = {placed: (version, next(new_slots)) for placed, (version, _) in on_node.items()}
