@@ -20,11 +20,11 @@ from pydantic import BaseModel
 from python_reference import api_pages
 
 from ksched.experiments.file import ExperimentKeys
-from ksched.experiments.policy import PolicyFragment
 from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
 from ksched.play.keys import PlayKeys, StepKeys
+from ksched.policies import PolicyFragment
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
 from ksched.report.metrics import registry as metrics
 from ksched.runs.cluster_options import ClusterOptions
@@ -82,9 +82,9 @@ def play_file() -> str:
 
 
 def policy_fragment() -> str:
-    from ksched.experiments import policy
+    from ksched.policies import fragment
 
-    return keys_page("Policy fragment", plain_docstring(policy.__doc__ or ""), PolicyFragment)
+    return keys_page("Policy fragment", plain_docstring(fragment.__doc__ or ""), PolicyFragment)
 
 
 def replay_options() -> str:

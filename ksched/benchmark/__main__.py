@@ -9,7 +9,7 @@ from statistics import geometric_mean
 from ksched.benchmark.measurements import overall_score
 from ksched.benchmark.run import run_scenarios
 from ksched.benchmark.suite import DEFAULT, DEFAULT_SUITE, Suite, load_suite
-from ksched.experiments.inline import scratch_folder
+from ksched.common.files import scratch_folder
 from ksched.experiments.store import pretty_json
 
 

@@ -114,7 +114,7 @@ def plan_scenario(
 ) -> Plan:
     """Plan the runs of labelled policies on one scenario."""
     scenario = suite.scenarios[name]
-    fragments = {label: _with_gpu_devices(inputs.policy(one)) for label, one in policies.items()}
+    fragments = {label: _in_short_form(inputs.policy(one)) for label, one in policies.items()}
     if suite.version == PLACEMENT_SUITE:
         fragments = {label: _under_queue_policy(one, scenario.queue_policy) for label, one in fragments.items()}
     keys: dict[str, Any] = {
@@ -157,10 +157,10 @@ def _under_queue_policy(fragment: dict[str, Any], queue_policy: Mapping[str, Any
     return fragment | {"plugins": plugins, "args": fragment.get("args", {}) | queue_policy.get("args", {})}
 
 
-def _with_gpu_devices(fragment: dict[str, Any]) -> dict[str, Any]:
-    """Add GpuShare: without it a policy could split one pod's GPU share over several devices."""
+def _in_short_form(fragment: dict[str, Any]) -> dict[str, Any]:
+    """Refuse a policy to which a scenario cannot add its own plugins."""
     if {"profile", "pluginConfig"} & fragment.keys() or isinstance(fragment.get("plugins"), dict):
         raise InputError(
             "the benchmark cannot run a whole scheduler profile", hint="name its plugins, such as my_policy.py:MyPolicy"
         )
-    return fragment | {"filter": list(dict.fromkeys([*fragment.get("filter", ()), "GpuShare"]))}
+    return fragment

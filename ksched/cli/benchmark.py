@@ -49,10 +49,10 @@ def benchmark(
     from ksched.benchmark.suite import DEFAULT_SUITE
     from ksched.evaluation.run import label_of
     from ksched.experiments.inline import Inputs
-    from ksched.experiments.policy_names import plugins_of
     from ksched.experiments.store import writing
     from ksched.framework.configure import registry
     from ksched.framework.configure.private_copy import own_copy
+    from ksched.policies.names import plugins_of
 
     arguments = {} if args is None else {plugins_of(plugins[0])[-1]: parse_arguments(args)}
     try:

@@ -82,8 +82,8 @@ def capacity(
     """
     from ksched import sizing
     from ksched.experiments.file import FILE
-    from ksched.experiments.policy_names import implied_estimates
     from ksched.experiments.store import writing
+    from ksched.policies.names import implied_estimates
     from ksched.report.export.load_curves import to_csv
     from ksched.traces.formats.kubectl import dump_name
     from ksched.traces.known_files import dump_paths
@@ -94,7 +94,7 @@ def capacity(
     if is_experiment and policy:
         raise InputError("an experiment file names its own policies", where="--policy")
     workload = dump or trace[0]
-    inputs = (workload,) if is_experiment else ({name: _policy(name) for name in policy or ["default"]}, workload)
+    inputs = (workload,) if is_experiment else ({name: name for name in policy or ["default"]}, workload)
     estimates = None if dump else implied_estimates(policy or (), "--policy")
     keys: dict[str, Any] = {"replay": {"estimates": estimates}} if estimates else {}
     folder = output or Path("results", "capacity", re.sub(r"[^\w.-]+", "-", dump_name(dump or [path])))
@@ -145,11 +145,3 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     typer.echo(f"\nThe nodes to remove or add, and each pod's node: {short_path(folder)}/nodes.csv and pods.csv")
     if answer.drain_steps:
         typer.echo(f"The commands that drain them under {policy}, in order: {short_path(folder)}/{_SCRIPT}")
-
-
-def _policy(text: str) -> dict[str, Any]:
-    """Convert ``A+B`` to a policy. As in ``ksched compare TRACE``, GpuShare places GPU pods device by device."""
-    from ksched.experiments.inline import Inputs
-    from ksched.experiments.policy_names import with_gpu_share
-
-    return with_gpu_share(Inputs().policy(text))

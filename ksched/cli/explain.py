@@ -103,19 +103,20 @@ def explain(
 def _of_manifests(
     manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
 ) -> Explanation:
-    from ksched.experiments.given_policy import given_policy
     from ksched.framework.kubernetes.version import version_of_nodes
     from ksched.inspection.manifests.explain import explain_objects
     from ksched.inspection.manifests.objects import Manifests
+    from ksched.policies import ClusterTraits, complete, read_policy
 
     gc.disable()
     by_file = {path: _read(path) for path in manifests}
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
     gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
     gc.enable()
-    configuration = None
-    if profile is not None:
-        configuration = given_policy(profile).load(kubernetes or version_of_nodes(objects))
+    completed = complete(
+        read_policy(profile), ClusterTraits.of_objects(objects), kubernetes or version_of_nodes(objects)
+    )
+    configuration = completed.load()
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

@@ -41,9 +41,9 @@ def check(
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
     from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
-    from ksched.experiments.policy_names import expand_strategy
     from ksched.framework.configure import registry
     from ksched.framework.plugin_record import read_plugin
+    from ksched.policies.names import expand_strategy
 
     arguments = parse_arguments(args)
     if plugin in registry.SCORING_STRATEGIES:

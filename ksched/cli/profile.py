@@ -27,12 +27,19 @@ def show(
     kubernetes: KubernetesOption = None,
     name: PolicyName = None,
 ) -> None:
-    """Print the effective configuration: every plugin at every point, every weight and argument."""
+    """Print the effective configuration: every plugin at every point, every weight and argument, and what is added."""
     import yaml
 
-    from ksched.experiments.given_policy import given_policy
+    from ksched.policies import ANY_CLUSTER, ClusterTraits, complete, read_policy
 
-    configuration = given_policy(file, name).load(kubernetes)
+    policy = read_policy(file, name)
+    completed = complete(policy, ClusterTraits(), kubernetes)
+    configuration = completed.load()
+    for addition in completed.additions:
+        typer.echo(f"# Added: {addition}.")
+    for addition in complete(policy, ANY_CLUSTER, kubernetes).additions:
+        if addition not in completed.additions:
+            typer.echo(f"# Added where the workload needs it: {addition}.")
     typer.echo(f"# As modelled for Kubernetes {configuration.kubernetes.name}; other versions may reject it.")
     typer.echo("# Choose the version with --kubernetes. For a real cluster, use `ksched profile export`.")
     typer.echo(yaml.safe_dump(configuration.effective(), sort_keys=False), nl=False)
@@ -51,15 +58,15 @@ def export(
     ] = None,
 ) -> None:
     """Print the smallest configuration that makes a real kube-scheduler act as a policy, or say why there is none."""
-    from ksched.experiments.given_policy import given_policy
-    from ksched.experiments.profile_export import export_policy
     from ksched.objects.manifests import written_whole
+    from ksched.policies import read_policy
+    from ksched.policies.export import export_policy
 
     if scheduler_name == "":
         raise InputError("the name is empty", where="--scheduler-name")
     if output is not None and output.resolve() == Path(policy).resolve():
         raise InputError("this would overwrite the policy", where=str(output), hint="choose another file")
-    text = export_policy(given_policy(policy, name), kubernetes, scheduler_name).text()
+    text = export_policy(read_policy(policy, name), kubernetes, scheduler_name).text()
     if output is None:
         typer.echo(text, nl=False)
         return

@@ -259,7 +259,7 @@ def _one_path(sources: list[Path], output: Path | None, *, dry_run: bool) -> Pat
 
     if len(sources) == 1 and not is_pipe(sources[0]):
         return sources[0]
-    from ksched.experiments.inline import scratch_folder
+    from ksched.common.files import scratch_folder
     from ksched.experiments.store import ResultStore
     from ksched.experiments.sweep import default_output
     from ksched.traces import load_trace, write_trace

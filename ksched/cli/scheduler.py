@@ -46,15 +46,17 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
     """
-    from ksched.experiments.given_policy import given_policy
+    from ksched.policies import ANY_CLUSTER, complete, read_policy
 
     try:
         from ksched.live.scheduler import Lease, schedule
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched scheduler") from None
 
+    policy = read_policy(profile)
+
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return given_policy(profile).load(kubernetes).named(scheduler_name)
+        return complete(policy, ANY_CLUSTER, kubernetes).load().named(scheduler_name)
 
     names = [one.scheduler_name for one in configure(None).profiles]
     if bind and scheduler_name is None and "default-scheduler" in names:
@@ -113,15 +115,18 @@ def extender(
     """
     import yaml
 
-    from ksched.experiments.given_policy import given_policy
+    from ksched.policies import ClusterTraits, complete, read_policy
 
     try:
         from ksched.live.extender import caller, serve
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched extender") from None
 
+    policy = read_policy(profile)
+    cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue
+
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return given_policy(profile).load(kubernetes)
+        return complete(policy, cluster, kubernetes).load()
 
     answering = configure(None).profiles[0]
     with listen(host, port) as listening:

@@ -52,7 +52,7 @@ def serve(
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
     from ksched.cluster.missing_input import warning_after_decisions
-    from ksched.experiments.given_policy import given_policy
+    from ksched.policies import ANY_CLUSTER, complete, read_policy
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
@@ -70,7 +70,7 @@ def serve(
             raise InputError("the api-server alone has no nodes and no scheduler", where="--controllers")
         cluster = api_server_alone()
     else:
-        cluster = new_cluster(given_policy(profile).load(), nodes=nodes)
+        cluster = new_cluster(complete(read_policy(profile), ANY_CLUSTER).load(), nodes=nodes)
     if snapshot is not None:
         typer.echo(f"{load_snapshot(cluster, snapshot):,} objects of {snapshot}")
     pace = _pace(cluster.kernel, speed)

@@ -1,8 +1,11 @@
 """Atomic writing, hashing and unpacking of single files."""
 
+import atexit
 import gzip
 import hashlib
 import os
+import shutil
+import tempfile
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
@@ -29,6 +32,14 @@ def replacing(path: Path, problem: str) -> Iterator[Path]:
     finally:
         with suppress(OSError):
             temporary.unlink()
+
+
+@cache
+def scratch_folder() -> Path:
+    """Return a temporary folder that is deleted when this process exits."""
+    folder = Path(tempfile.mkdtemp(prefix="ksched-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return folder
 
 
 def file_sha256(path: Path) -> str:

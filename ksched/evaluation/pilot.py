@@ -17,9 +17,9 @@ from ksched.evaluation.metrics import experiment_metrics
 from ksched.experiments.file import SEED
 from ksched.experiments.of_trace import TraceStudy
 from ksched.experiments.plan import Plan
-from ksched.experiments.policy_names import DEFAULT
 from ksched.experiments.rivals import orders_jobs
 from ksched.experiments.sweep import Sweep
+from ksched.policies.names import DEFAULT
 from ksched.question import FEW_WAITING, MEAN_WAIT, WAITS, Question
 from ksched.report.analysis.diagnosis import WorkloadProfile, count_suspensions, waiting_share, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of

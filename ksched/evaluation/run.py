@@ -8,6 +8,7 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
+from ksched.common.files import scratch_folder
 from ksched.errors import InputError
 from ksched.evaluation.metrics import experiment_metrics, require_values
 from ksched.evaluation.result import Evaluation
@@ -15,7 +16,7 @@ from ksched.experiments.executors import PROCESSES
 from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
-from ksched.experiments.inline import Inputs, scratch_folder
+from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.reuse import is_outdated
 from ksched.experiments.store import ResultStore

@@ -10,11 +10,14 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ksched._version import __version__
 from ksched.framework.configure.plugin_sources import run_digest
 from ksched.result_directory.layout import SCHEMA_VERSION
+
+if TYPE_CHECKING:
+    from ksched.framework import SchedulerConfiguration
 
 ID_LENGTH = 16
 
@@ -55,3 +58,21 @@ def run_id(identity: Mapping[str, Any]) -> str:
 def installed_ksched() -> dict[str, str]:
     """Return the version of ksched in this process, and the hash of the source that runs execute."""
     return {"version": __version__, "source": run_digest()}
+
+
+def canonical_policy(loaded: SchedulerConfiguration) -> dict[str, Any]:
+    """Return the effective configuration with plugin names instead of file references.
+
+    Files in plugin arguments are replaced by the hashes of their content.
+    """
+    effective, hashes = loaded.effective(), loaded.file_hashes()
+    for profile, entry in zip(loaded.profiles, effective["profiles"], strict=True):
+        names = {plugin.reference: plugin.name for plugin in profile.plugins()}
+        for plugin_set in entry["plugins"].values():
+            for plugin in plugin_set["enabled"]:
+                plugin["name"] = names.get(plugin["name"], plugin["name"])
+        for configured in entry["pluginConfig"]:
+            for argument in configured["args"]:
+                if digest := hashes.get(f"{configured['name']}.{argument}"):
+                    configured["args"][argument] = f"sha256:{digest[:16]}"
+    return effective

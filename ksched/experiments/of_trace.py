@@ -15,20 +15,19 @@ import yaml
 
 from ksched.common.significance import fewest_replicates
 from ksched.errors import InputError
-from ksched.experiments.policy_names import (
+from ksched.experiments.rivals import extension_points, rival_of
+from ksched.framework.configure import registry
+from ksched.framework.kubernetes.version import version_of_nodes
+from ksched.policies import ClusterTraits
+from ksched.policies.names import (
     DEFAULT,
     QUEUE_POLICIES,
     fragment_of_names,
     implied_estimates,
     is_profile_file,
     split_names,
-    with_gpu_share,
 )
-from ksched.experiments.recorded_queues import KUEUE, quota_policy
-from ksched.experiments.rivals import extension_points, rival_of
-from ksched.framework.configure import registry
-from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.policies.recorded_queues import KUEUE, quota_policy
 from ksched.question import MEAN_WAIT, NODES_IN_USE, PLACEMENT, WAITS, Workload, choose_question
 from ksched.traces import available_traces, load_trace
 from ksched.traces.formats import format_names
@@ -250,15 +249,13 @@ class _ExperimentWriter:
         return "How long do pods wait, and how are nodes used, under tighter packing?"
 
     def _policy_lines(self, policies: dict[str, _Policy]) -> Iterator[str]:
-        shares_gpus = not is_cluster(self._trace) and (requests(self._trace)["gpu"] % MILLI_PER_GPU > 0).any()
-        if shares_gpus:
-            yield "    # GpuShare places GPU pods device by device."
+        if ClusterTraits.of_trace(self._trace).shares_gpus:
+            yield "    # Each policy also gets GpuShare, which places GPU pods device by device."
         if self._queues:
             yield "    # Kueue enforces the recorded quotas under every policy that lacks `disable: [Kueue]`."
         for label, policy in policies.items():
-            fragment = with_gpu_share(policy.fragment) if shares_gpus else policy.fragment
             yield f"    # {policy.description}"
-            yield f"    {_flow([label])[1:-1]}: {_flow(fragment)}"
+            yield f"    {_flow([label])[1:-1]}: {_flow(policy.fragment)}"
 
     def _shipped_policies(self) -> dict[str, _Policy]:
         names = ["MostAllocated" if is_cluster(self._trace) else "free-memory", "best-fit"]

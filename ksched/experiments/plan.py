@@ -7,7 +7,6 @@ swept weight or the windows of one replay, are one run.
 
 from __future__ import annotations
 
-import json
 import warnings
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -18,18 +17,9 @@ from typing import Any, NamedTuple
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand
+from ksched.experiments.external import check_cluster, external_scheduler
 from ksched.experiments.file import SEED, AxisValue, Experiment
-from ksched.experiments.identity import canonical_json, installed_ksched, run_id, run_identity
-from ksched.experiments.policy import (
-    PolicyFragment,
-    canonical_policy,
-    check_cluster,
-    external_scheduler,
-    keeping_gangs_whole,
-    scheduler_source,
-)
-from ksched.experiments.policy_names import DECIDING_WEIGHT, tie_breaker_of
-from ksched.experiments.recorded_queues import under_recorded_queues
+from ksched.experiments.identity import canonical_json, canonical_policy, installed_ksched, run_id, run_identity
 from ksched.experiments.reuse import apart_from_copies
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
@@ -41,6 +31,9 @@ from ksched.framework.requirements import (
     check_node_labels,
     check_scheduler_count,
 )
+from ksched.policies import ClusterTraits, PolicyFragment, complete, policy_of
+from ksched.policies.completion import as_written
+from ksched.policies.names import DECIDING_WEIGHT
 from ksched.result_directory.axes import axis_filter
 from ksched.result_directory.layout import SCHEMA_VERSION
 from ksched.runs.builder import source_hashes
@@ -232,7 +225,7 @@ class _Resolver:
         trace, replay = workload.trace, workload.replay
         self.most_pods = max(self.most_pods, trace.pods)
         self.own_metrics.add(trace.own_metric)
-        policy = self._policy(cell.policy, kubernetes, trace, replay["mode"])
+        policy = self._policy(cell.policy, kubernetes, trace.traits.in_replay(replay))
         if trace.notes or trace.columns:
             earlier = self.imports.get(trace.name, ImportNotes({}, ()))
             notes = tuple(dict.fromkeys([*earlier.notes, *trace.notes]))
@@ -279,33 +272,28 @@ class _Resolver:
             ksched=installed_ksched(),
         )
 
-    def _policy(self, fragment: Fragment, kubernetes: str, trace: TraceSummary, mode: str) -> _Policy:
-        """Resolve a policy, with the plugins that the trace's gangs and queues need."""
-        apart = trace.one_per_node
-        gangs = bool(trace.gangs or apart) and mode != "inflate"
-        enforces_quotas = bool(trace.queues) and mode == "timestamp"
-        # The fragment is not yet validated, so it may not be JSON.
-        key = repr([fragment.data, kubernetes, gangs, apart, enforces_quotas]) + trace.queues
+    def _policy(self, fragment: Fragment, kubernetes: str, traits: ClusterTraits) -> _Policy:
+        """Read a policy, and complete it for a workload."""
+        key = repr([fragment.data, kubernetes, traits])  # the fragment is not yet validated, so it may not be JSON
         if key in self._policies:
             return self._policies[key]
-        model, folder, where = validated(PolicyFragment, fragment), self._experiment.folder, fragment.where()
-        source = scheduler_source(model, folder, where=where, kubernetes=kubernetes)
-        if model.command is not None:
-            if enforces_quotas:
+        where = fragment.where()
+        given = policy_of(validated(PolicyFragment, fragment), self._experiment.folder, where, kubernetes)
+        if given.fragment.command is not None:
+            if traits.enforces_quotas:
                 advice = "give the other policies disable: [Kueue]"
                 warnings.warn(f"{where}: an external scheduler runs without the trace's quotas: {advice}", stacklevel=2)
-            external, passive = external_scheduler(model, source.data, folder, where), replace(source, data={})
+            source = as_written(given)
+            external = external_scheduler(given.fragment, source.data, given.folder, where)
+            passive = replace(source, data={})
             policy = _Policy(passive, passive.load(), {"profiles": [], "external": external._asdict()}, {})
         else:
-            if trace.queues:
-                source = under_recorded_queues(source, json.loads(trace.queues), enable=enforces_quotas)
-            if gangs:
-                source = keeping_gangs_whole(source, one_per_node=apart)
+            source = complete(given, traits).source
             loaded = source.load()
-            for profile in loaded.profiles if gangs else ():
-                check_group_placement(profile, where)
-            canonical = canonical_policy(loaded)
-            policy = _Policy(source, loaded, canonical, loaded.source_hashes())
+            if traits.has_gangs:
+                for profile in loaded.profiles:
+                    check_group_placement(profile, where)
+            policy = _Policy(source, loaded, canonical_policy(loaded), loaded.source_hashes())
         self._policies[key] = policy
         return policy
 
@@ -358,7 +346,7 @@ def _warn_of_random_ties(policy: _Policy, where: str) -> None:
     """Warn if a published score fills a cluster without the tie-breaker that its results rest on."""
     for profile in policy.configuration.profiles:
         scores = [entry.plugin for entry in profile.points["score"]]
-        if len(scores) == 1 and (tie_breaker := tie_breaker_of(scores[0].cls)):
+        if len(scores) == 1 and (tie_breaker := scores[0].record.tie_breaker_plugin):
             problem = f"with random ties, {scores[0].name} by itself is weaker than published"
             remedy = f"write score: {{{scores[0].name}: {DECIDING_WEIGHT}, {tie_breaker}: 1}}"
             warnings.warn(f"{where}: {problem}: {remedy}", stacklevel=2)

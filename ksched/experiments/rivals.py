@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ksched.experiments.policy_names import DEFAULT, is_profile_file, plugins_of, split_names
 from ksched.framework.configure import registry
+from ksched.policies import ClusterTraits, complete, read_policy
+from ksched.policies.names import DEFAULT, is_profile_file, plugins_of, split_names
 
 _ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
 _PLACING_POINTS = {"place", "filter", "score", "placementGenerate", "placementScore"}
@@ -41,9 +42,9 @@ def orders_jobs(policy: str, where: str) -> bool:
 
 
 def extension_points(policy: str, where: str) -> set[str]:
-    """Return the extension points of a named policy's plugins. A profile's file counts as a score."""
+    """Return the extension points of a policy's own plugins. A file that has none counts as a score."""
     if is_profile_file(Path(policy)):
-        return {"score"}
+        return _points_in_file(policy) or {"score"}
     points = set()
     for name in split_names(policy, where=where):
         for plugin in plugins_of(name, where=where):
@@ -52,3 +53,13 @@ def extension_points(policy: str, where: str) -> set[str]:
             elif plugin != DEFAULT:
                 points.update(registry.points_of(registry.find(plugin, where=where).cls))
     return points
+
+
+def _points_in_file(file: str) -> set[str]:
+    policy = read_policy(file)
+    if policy.fragment.command is not None:
+        return set()
+    loaded = complete(policy, ClusterTraits(shares_gpus=True)).load()
+    in_tree = {entry["name"] for entry in loaded.kubernetes.plugins}
+    plugins = [plugin for profile in loaded.profiles for plugin in profile.plugins() if plugin.name not in in_tree]
+    return {point for plugin in plugins if plugin.name != "GpuShare" for point in registry.points_of(plugin.cls)}

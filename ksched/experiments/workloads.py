@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -21,6 +20,7 @@ from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
+from ksched.policies import ClusterTraits
 from ksched.result_directory.layout import SEPARATE_PERIOD
 from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
@@ -29,15 +29,12 @@ from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
-from ksched.traces.kubernetes.recorded import recorded_queues
 from ksched.traces.load import requests
 from ksched.traces.named_workloads import own_metric
 from ksched.traces.nodes import cluster_nodes, later_nodes
-from ksched.traces.pod_metadata import gang_count
 from ksched.traces.replicates import ReplicateOptions
 from ksched.traces.schema import ImportWarningRecord
 from ksched.traces.times import first_submission
-from ksched.traces.trace import column
 
 
 class TraceFragment(Options):
@@ -62,13 +59,10 @@ class TraceSummary:
     replay_mode: Mode
     gpu_shares: int
     """Pods that ask for a part of a GPU."""
-    gangs: int
-    """Workloads whose pods start together."""
+    traits: ClusterTraits
     asks_run_times: bool
     """Whether any workload has a requested run time."""
     synthetic: bool
-    one_per_node: bool
-    """Whether any workload needs a node for each pod."""
     columns: dict[str, str] = field(compare=False)
     notes: tuple[str, ...]
     """What its import inferred, changed or left out."""
@@ -78,8 +72,6 @@ class TraceSummary:
     is_dump: bool = False
     """Whether it is a Kubernetes cluster at one moment."""
     default_estimates: Estimates | None = None
-    queues: str = ""
-    """The manifests of Kueue's configuration as JSON, if it has any."""
     own_metric: str = ""
     """The metric that a named workload is made for."""
 
@@ -196,7 +188,6 @@ class Workloads:
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)
-        queues = recorded_queues(trace)
         return TraceSummary(
             source,
             edits,
@@ -204,17 +195,15 @@ class Workloads:
             trace.content_hash,
             trace.manifest.replay_mode,
             int(np.count_nonzero((requests(trace)["gpu"] % MILLI_PER_GPU) > 0)),
-            gang_count(trace),
+            ClusterTraits.of_trace(trace),
             trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
             trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
-            bool(column(trace.workloads, "one_per_node", False).any()),
             trace.manifest.columns,
             trace.notes,
             pods=trace.pods.num_rows,
             warnings=trace.manifest.warnings,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
-            queues=json.dumps(queues) if queues else "",
             own_metric=own_metric(trace),
         )
 

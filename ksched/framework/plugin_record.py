@@ -66,9 +66,14 @@ def _normalizer(value: Any) -> Any:
 
 
 def _setting(
-    default: Any = False, parse: Callable[[Any], Any] = _flag, *, hook: str | None = None, shapes_profile: bool = False
+    default: Any = False,
+    parse: Callable[[Any], Any] = _flag,
+    *,
+    hook: str | None = None,
+    shapes_profile: bool = False,
+    is_inherited: bool = True,
 ) -> Any:
-    declaration = Declaration(parse, hook, is_inherited=True, shapes_profile=shapes_profile)
+    declaration = Declaration(parse, hook, is_inherited, shapes_profile)
     return field(default=default, metadata={"declaration": declaration})
 
 
@@ -105,6 +110,10 @@ class PluginRecord:
     """Its state must cover all pods, so several schedulers are refused. By default that holds for job policies."""
     required_node_labels: tuple[str, ...] = _setting((), _sequence)
     """Label keys that some node must have."""
+    needs_plugins: tuple[str, ...] = _setting((), _sequence)
+    """The plugins that a policy also gets, without their scores, if it is given by this plugin's name."""
+    tie_breaker_plugin: str | None = _setting(None, str, hook="score", is_inherited=False)
+    """The score that breaks its ties if it is named as a policy's only score. A subclass may tie differently."""
 
     job_stage: str = _setting("allocate", _stage, hook="plan_jobs", shapes_profile=True)
     """When it runs among the job policies."""

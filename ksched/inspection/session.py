@@ -20,7 +20,6 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
 from ksched.experiments.file import load_experiment
-from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
@@ -33,6 +32,7 @@ from ksched.framework.protocols import is_shipped
 from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
+from ksched.policies import ClusterTraits, complete, read_policy
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
 from ksched.tables import PodView
@@ -329,7 +329,8 @@ class RunSession:
         if isinstance(given, SchedulerConfiguration):
             loaded = given
         elif isinstance(given, str | Path):
-            loaded = given_policy(given).load(self._simulation.cluster.config.kubernetes)
+            traits = ClusterTraits.of_trace(self._simulation.trace).in_replay(self.spec.config["replay"])
+            loaded = complete(read_policy(given), traits, self._simulation.cluster.config.kubernetes).load()
         else:
             loaded = load_configuration(given, kubernetes=self._simulation.cluster.config.kubernetes)
         return loaded.profile(name) or loaded.profiles[0]

@@ -14,12 +14,10 @@ from ksched.cluster.controllers.nodes.taints import NOT_READY, has_taint
 from ksched.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell
-from ksched.experiments.policy import PolicyFragment, keeping_gangs_whole, scheduler_source
 from ksched.features.faults.feature import FaultsFeature
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.plugin_watch import unknown_names_of
 from ksched.objects import CPU, MEMORY, KubeObject, ManifestWarning, Node, Pod
-from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.machinery.base import KubeModel
 from ksched.play.addons import TOPOLOGY_AWARE, addon_warnings, as_gang, with_reader
 from ksched.play.file import Play, Step
@@ -35,8 +33,10 @@ from ksched.play.remarks import (
     unbound_pods,
     without_effect,
 )
+from ksched.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
+from ksched.runs.run_spec import SchedulerSource
 from ksched.tables.known_names import KnownNames
 from ksched.units import SECOND
 
@@ -74,6 +74,14 @@ def play(file: Play, cell: Cell) -> Record:
         raise
 
 
+def _scheduler(file: Play, policy: Policy, traits: ClusterTraits) -> SchedulerSource:
+    """Complete the policy, and add the plugins that read the scenario's custom resources."""
+    source = complete(policy, traits).source
+    for name in file.readers:
+        source = with_reader(source, name, file.path)
+    return source
+
+
 @own_copy()
 def _play(file: Play, cell: Cell) -> Record:
     folder = file.path.resolve().parent
@@ -84,22 +92,19 @@ def _play(file: Play, cell: Cell) -> Record:
             raise InputError("a DeschedulerPolicy configures the descheduler too", where=where, hint="remove one")
         scaling = options.autoscaling.model_copy(update={"descheduler": file.descheduler})
         options = options.model_copy(update={"autoscaling": scaling})
-    policy = validated(PolicyFragment, cell.policy)
-    if policy.command is not None:
+    policy = policy_of(validated(PolicyFragment, cell.policy), folder, cell.policy.where(), options.kubernetes)
+    if policy.fragment.command is not None:
         where = cell.policy.where(("command",))
         raise InputError("an external scheduler runs only in an experiment", where=where, hint="or use `ksched serve`")
-    source = scheduler_source(policy, folder, where=cell.policy.where(), kubernetes=options.kubernetes)
-    applied = [obj for step in file.steps for obj in step.apply]
-    for name in file.readers:
-        source = with_reader(source, name, file.path)
     steps = file.steps
+    applied = [obj for step in steps for obj in step.apply]
+    traits = ClusterTraits.of_objects(applied)
+    source = _scheduler(file, policy, traits)
     profiles = source.load().profiles
-    has_topology = any(plugin.name == TOPOLOGY_AWARE for profile in profiles for plugin in profile.plugins())
-    if has_topology:
+    if any(plugin.name == TOPOLOGY_AWARE for profile in profiles for plugin in profile.plugins()):
         numbers = count()
         steps = tuple(replace(step, apply=tuple(map(as_gang, step.apply, numbers))) for step in steps)
-    if has_topology or any(isinstance(obj, CoschedulingGroup) for obj in applied):
-        source = keeping_gangs_whole(source)
+        source = _scheduler(file, policy, replace(traits, has_gangs=True))
     # As strict as a real api-server: Services, autoscalers and the like are only served there.
     strict = options.apiserver.model_copy(update={"admission": "strict"})
     options = options.model_copy(update={"apiserver": strict})

@@ -199,17 +199,17 @@ class Simulation:
         self, spec: RunSpec, progress: Progress, kernel: Kernel | None, setup: Setup, direct: bool, takes_samples: bool
     ) -> None:
         self._setup = setup
-        self._trace = setup.trace()
+        self.trace = setup.trace()
         options = spec.config["replay"]
         assert setup.scheduler is not None
         cluster_type = DirectCluster if direct else AssembledCluster
         self.cluster = cluster = cluster_type(setup, kernel)
         if spec.plugin_hashes:
             hashes = setup.scheduler.source_hashes() | source_hashes(setup, cluster.features)
-            _check_unchanged(spec, self._trace, hashes)
+            _check_unchanged(spec, self.trace, hashes)
         self.scheduler: Scheduler = cluster.scheduler
 
-        expected = expected_pods(self._trace)
+        expected = expected_pods(self.trace)
         frameworks = [framework for scheduler in cluster.schedulers for framework in scheduler.frameworks.values()]
         self.unknown_names = unknown_names_of(setup.scheduler.profiles)
         self._all_nodes = setup.nodes
@@ -230,7 +230,7 @@ class Simulation:
         self.recorder = Recorder(
             cluster,
             table,
-            shapes(self._trace),
+            shapes(self.trace),
             probes,
             spec.folder,
             decisions=options.get("decisions", "all"),
@@ -291,7 +291,7 @@ class Simulation:
         return self.unknown_names.warnings(self._known_names)
 
     def _known_names(self) -> KnownNames:
-        known = trace_names(self._trace, self._mode, self.scheduler.cache.table)
+        known = trace_names(self.trace, self._mode, self.scheduler.cache.table)
         if any(kind in ("label", "annotation") for kind, _ in self.unknown_names):
             known.add_nodes(self._all_nodes())  # some may have left, or not have joined yet
         if not self._wants_estimates:  # that some pods have none is usual
@@ -302,8 +302,8 @@ class Simulation:
         """Return warnings about missing input and trace data that is not replayed."""
         return (
             *self.copy.warnings,
-            *remarks(self._trace, self._mode),
-            *(text for _, text in missing_requests(self._trace).values()),
+            *remarks(self.trace, self._mode),
+            *(text for _, text in missing_requests(self.trace).values()),
             *self._driver.warnings(),
             *self.recorder.decisions.warnings(),
             *self.recorder.requests.warnings(),
@@ -322,25 +322,25 @@ class Simulation:
         optional: dict[str, pa.Table] = {}
         for feature in self.cluster.features:
             optional |= feature.tables(self._driver.end_ns)
-        if self._mode == "timestamp" and (submitters := submitter_table(self._trace)) is not None:
+        if self._mode == "timestamp" and (submitters := submitter_table(self.trace)) is not None:
             optional["submitters"] = submitters
-        if self._mode == "timestamp" and (recorded := recorded_schedule(self._trace)) is not None:
+        if self._mode == "timestamp" and (recorded := recorded_schedule(self.trace)) is not None:
             optional["recorded"] = recorded
-        if self._mode == "timestamp" and (unstarted := never_ran(self._trace)) is not None:
+        if self._mode == "timestamp" and (unstarted := never_ran(self.trace)) is not None:
             optional["never_ran"] = unstarted
-        if self._mode == "timestamp" and (lifetimes := recorded_nodes(self._trace)) is not None:
+        if self._mode == "timestamp" and (lifetimes := recorded_nodes(self.trace)) is not None:
             optional["recorded_nodes"] = lifetimes
         if self._plugin_values.rows:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
-        renamed_jobs = original_names(self._trace)
+        renamed_jobs = original_names(self.trace)
         disclosures = disclosures_of(self._setup, self.unknown_names.run_times_read, self.recorder.preferred_scores())
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:
             self.cluster.close()
         if is_long:
             del self._driver.replay
-            release_trace(self._trace)
+            release_trace(self.trace)
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         pods: pa.Table = tables.pop("pods")
         if is_long:

@@ -16,13 +16,13 @@ from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
 from ksched.common.times import format_timestamp
 from ksched.errors import InputError
 from ksched.experiments.file import DEFAULT_SEED
-from ksched.experiments.given_policy import given_policy
 from ksched.framework import SchedulerConfiguration
 from ksched.inspection.specs import spec_of_fragments
 from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.manifests import check_replicas
 from ksched.objects.unsimulated import UNSIMULATED
+from ksched.policies import read_policy
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.simulation import Simulation
@@ -127,7 +127,7 @@ def api_server_alone(epoch: str | None = None) -> Cluster:
 
 def from_trace(trace: str, profile: Path | str | None, data: Path | None) -> Simulation:
     """Build a simulation that replays a trace at its recorded times, starting now."""
-    policy = given_policy(profile)
+    policy = read_policy(profile)
     fragments = {
         "trace": {"path": str(Path(trace).absolute())} if Path(trace).is_dir() else {"name": trace},
         "policy": policy.fragment.model_dump(exclude_unset=True),

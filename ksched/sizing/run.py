@@ -10,6 +10,7 @@ from typing import Any
 
 import ksched
 from ksched.common import limits
+from ksched.common.files import scratch_folder
 from ksched.errors import InputError
 from ksched.evaluation.metrics import experiment_metrics
 from ksched.evaluation.run import check_jobs, inline_experiment
@@ -17,7 +18,7 @@ from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make
 from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment, load_experiment, plain_keys, rewritten
 from ksched.experiments.identity import ID_LENGTH, sha256
-from ksched.experiments.inline import Inputs, scratch_folder
+from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.progress import show_import_notes
 from ksched.experiments.store import INPUTS

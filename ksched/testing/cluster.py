@@ -14,7 +14,6 @@ from ksched.cluster.missing_input import warning_after_decisions
 from ksched.common.plugin_warnings import print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError, nearest
-from ksched.experiments.given_policy import given_policy
 from ksched.features.faults.feature import FaultsFeature
 from ksched.features.faults.injector import Faults
 from ksched.framework import Decision, SchedulerConfiguration, load_configuration
@@ -23,6 +22,7 @@ from ksched.framework.plugin_watch import PluginWatch
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
+from ksched.policies import ANY_CLUSTER, complete, read_policy
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
@@ -191,7 +191,7 @@ def _configuration(
     if isinstance(profile, SchedulerConfiguration):
         loaded = profile
     elif isinstance(profile, str | Path):
-        loaded = given_policy(profile).load(kubernetes)
+        loaded = complete(read_policy(profile), ANY_CLUSTER, kubernetes).load()
     else:
         loaded = load_configuration({} if profile is None else profile, kubernetes=kubernetes)
     first, *others = loaded.profiles

@@ -6,7 +6,6 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.experiments.given_policy import given_policy
 from ksched.features.consolidation.reasons import RULES
 from ksched.framework import TieBreak
 from ksched.inspection.manifests.objects import Manifests
@@ -17,6 +16,7 @@ from ksched.sizing.packing import Packing
 from ksched.tables import PodView
 from tests.clusters.dumps import ZONE, random_dump
 from tests.clusters.reference import is_daemon, key_of, violations
+from tests.policies import configuration_of
 
 POLICIES = ("default", "MostAllocated", "BestFit")
 BY_NAME = {"scheduler": {"tie_break": "name"}}
@@ -24,7 +24,7 @@ BY_NAME = {"scheduler": {"tie_break": "name"}}
 
 def scheduled_originals(path, policy):
     """Schedule the objects of a dump as `ksched explain -f` reads them: by priority and age, until none is placed."""
-    given, profile = Manifests(ksched.read_manifests(path)), given_policy(policy).load().profiles[0]
+    given, profile = Manifests(ksched.read_manifests(path)), configuration_of(policy).profiles[0]
     pods = [pod for pod in given.every(Pod) if not belongs_to_node(pod)]
     framework = given.framework(profile, frozenset(pod.key for pod in pods))
     framework.tie_break = TieBreak.NAME
@@ -65,7 +65,7 @@ def test_the_search_places_pods_as_a_replay_does(tmp_path, seed):
     path, policy = random_dump(seed).write(tmp_path), POLICIES[seed % 3]
     cluster = SizedCluster(ksched.load_trace(path), drain=False, max_pods=110, release=RULES)
     nodes = [node for pool in cluster.pools for node in pool.nodes]
-    packing = Packing(cluster, given_policy(policy).load().profiles, nodes, cluster.replicas, 1, TieBreak.NAME)
+    packing = Packing(cluster, configuration_of(policy).profiles, nodes, cluster.replicas, 1, TieBreak.NAME)
     assert packing.placement() == replayed(path, policy, **BY_NAME)
 
 

@@ -11,9 +11,10 @@ import yaml
 from gallery import THE_SCHEDULER, folder_of, lines_of, usage
 from write_reference import shipped_plugins
 
-from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import registered
+from ksched.policies import PolicyFragment
+from ksched.policies.expansion import scheduler_source
 
 SHIPPED = shipped_plugins()
 POLICIES = {name: cls for name, cls in SHIPPED.items() if folder_of(cls) != THE_SCHEDULER}

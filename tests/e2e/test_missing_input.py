@@ -148,11 +148,11 @@ def test_a_scenario_warns():
 
 
 def test_the_extender_warns_once():
-    from ksched.experiments.given_policy import given_policy
     from ksched.live.extender import Extender, sent_nodes
+    from tests.policies import configuration_of
 
     lines = []
-    extender = Extender(partial(sent_nodes, given_policy("cap.py:Cap").load().profiles[0]), lines.append)
+    extender = Extender(partial(sent_nodes, configuration_of("cap.py:Cap").profiles[0]), lines.append)
     request = {"pod": make_pod(cpu=1).to_dict(), "nodes": {"items": manifests({MOST: "2"})[:1]}}
     extender.filter(request)
     extender.filter(request)
@@ -161,11 +161,11 @@ def test_the_extender_warns_once():
 
 def test_a_scheduler_without_an_end_warns_after_its_first_decision():
     from ksched.cluster.missing_input import warning_after_decisions
-    from ksched.experiments.given_policy import given_policy
     from ksched.serve.start import new_cluster
+    from tests.policies import configuration_of
 
     lines = []
-    cluster = new_cluster(given_policy("cap.py:Cap").load(), nodes=1)
+    cluster = new_cluster(configuration_of("cap.py:Cap"), nodes=1)
     with warning_after_decisions(cluster.scheduler, lines.append):
         for name in "ab":
             cluster.client.create(make_pod(name, cpu=1, annotations={MOST: "2"}))

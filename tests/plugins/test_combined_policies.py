@@ -10,9 +10,10 @@ import pytest
 from ksched.errors import InputError
 from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
-from ksched.experiments.policy import PolicyFragment, scheduler_source
 from ksched.objects import Pod, PodSchedulingGroup, WorkloadReference
 from ksched.objects.apis.pod_groups import gang_of, workload_of
+from ksched.policies import PolicyFragment
+from ksched.policies.expansion import scheduler_source
 from ksched.sim import SECOND
 from ksched.testing import Cluster, make_pod
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one

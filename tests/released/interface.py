@@ -15,12 +15,12 @@ import ksched
 from ksched import report
 from ksched.cli.app import app
 from ksched.experiments.file import ExperimentKeys
-from ksched.experiments.policy import PolicyFragment
 from ksched.framework import protocols
 from ksched.framework.configure.configuration import ConfigurationSpec
 from ksched.framework.configure.registry import find, registered
 from ksched.live.extender import application
 from ksched.play.keys import PlayKeys, StepKeys
+from ksched.policies import PolicyFragment
 from ksched.report import statistics
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING
 from ksched.report.metrics.registry import all_metrics

@@ -104,8 +104,8 @@ class PluginClass:
             raise PluginError(
                 f"plugin {self.name}: the constructor raised {type(error).__name__}: {error}",
                 where=self.reference,
-                hint="the constructor receives an Args instance if the plugin defines Args; otherwise give its parameters "
-                "defaults",
+                hint="the constructor receives an Args instance if the plugin defines Args; otherwise its parameters "
+                "need defaults",
             ) from error
 
 

@@ -28,6 +28,7 @@ class PowerAware:
     """
 
     name = "PowerAware"
+    needs_plugins = ("GpuShare",)
     node_local = True
     Args = PowerAwareArgs
     normalizer = MinMaxNormalizer()

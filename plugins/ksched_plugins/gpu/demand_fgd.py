@@ -23,6 +23,8 @@ class DemandFGD(FGD):
     """
 
     name = "DemandFGD"
+    needs_plugins = ("GpuShare",)
+    tie_breaker_plugin = "GpuBestFit"
 
     def expect(self, pods: Sequence[ExpectedPod]) -> None:
         """Weight each shape by its requested milli-GPU."""

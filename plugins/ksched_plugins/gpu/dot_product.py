@@ -29,6 +29,8 @@ class DotProd:
     """
 
     name = "DotProd"
+    needs_plugins = ("GpuShare",)
+    tie_breaker_plugin = "GpuBestFit"
     node_local = True
     Args = LargestNode
 

@@ -51,6 +51,7 @@ class ExpectedWaste:
     """
 
     name = "ExpectedWaste"
+    needs_plugins = ("GpuShare",)
     score_is_pure = True
     normalizer = BestOnlyNormalizer()
     Args = ExpectedWasteArgs

@@ -41,6 +41,8 @@ class FGD:
     """
 
     name = "FGD"
+    needs_plugins = ("GpuShare",)
+    tie_breaker_plugin = "GpuBestFit"
     node_local = True
 
     def __init__(self) -> None:

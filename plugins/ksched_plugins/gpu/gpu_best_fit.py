@@ -33,6 +33,7 @@ class GpuBestFit:
     """
 
     name = "GpuBestFit"
+    needs_plugins = ("GpuShare",)
     node_local = True
     normalizer = MinMaxNormalizer()
     Args = LargestNode

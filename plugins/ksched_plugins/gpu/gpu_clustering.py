@@ -26,6 +26,8 @@ class GpuClustering:
     """
 
     name = "GpuClustering"
+    needs_plugins = ("GpuShare",)
+    tie_breaker_plugin = "GpuBestFit"
     node_local = True
     Args = LargestNode
 

@@ -30,6 +30,8 @@ class GpuPacking:
     """
 
     name = "GpuPacking"
+    needs_plugins = ("GpuShare",)
+    tie_breaker_plugin = "GpuBestFit"
     node_local = True
 
     def __init__(self) -> None:

@@ -21,6 +21,7 @@ class GpuRandom(Random):
     """
 
     name = "GpuRandom"
+    needs_plugins = ("GpuShare",)
     score_is_pure = True
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:

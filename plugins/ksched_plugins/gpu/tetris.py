@@ -29,6 +29,7 @@ class Tetris:
     """
 
     name = "Tetris"
+    needs_plugins = ("GpuShare",)
     node_local = True
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> FloatArray:

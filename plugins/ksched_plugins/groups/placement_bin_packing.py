@@ -20,6 +20,7 @@ class PlacementBinPacking:
     """
 
     name = "PlacementBinPacking"
+    needs_plugins = ("GangScheduling", "TopologyPlacementGenerator")
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> float:
         """Return the requested share of cpu and memory on all its nodes together, 0 to 100."""

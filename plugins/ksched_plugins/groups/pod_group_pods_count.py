@@ -19,6 +19,7 @@ class PodGroupPodsCount:
     """
 
     name = "PodGroupPodsCount"
+    needs_plugins = ("GangScheduling", "TopologyPlacementGenerator")
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> int:
         """Count the group's placed pods, including earlier ones so that a difference of one weighs less."""

@@ -33,6 +33,7 @@ class TopologyPlacementGenerator:
     """
 
     name = "TopologyPlacementGenerator"
+    needs_plugins = ("GangScheduling",)
     Args = TopologyPlacementArgs
 
     def __init__(self, args: TopologyPlacementArgs) -> None:

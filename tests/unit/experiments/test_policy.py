@@ -8,8 +8,10 @@ from typing import Any
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.policy import PolicyFragment, canonical_policy, scheduler_source
+from ksched.experiments.identity import canonical_policy
 from ksched.framework import default_configuration
+from ksched.policies import PolicyFragment
+from ksched.policies.expansion import scheduler_source
 
 HERE = Path(__file__).parent
 

@@ -13,13 +13,14 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.experiments.given_policy import given_policy
 from ksched.experiments.inline import Inputs
 from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
-from ksched.experiments.policy import PolicyFragment, scheduler_source
-from ksched.experiments.policy_names import split_names
 from ksched.framework.kubernetes.version import known_versions
+from ksched.policies import PolicyFragment
+from ksched.policies.expansion import scheduler_source
+from ksched.policies.names import split_names
 from ksched.traces import from_jobs, write_trace
+from tests.policies import configuration_of
 
 JOBS = [{"submit": at, "run": 100, "cpu": cpu, "mem_gb": 4 * cpu} for at, cpu in enumerate([2, 2, 4])]
 NODES = [{"name": name, "cpu": 4, "mem_gb": 16} for name in "ab"]
@@ -38,7 +39,7 @@ def effective(keys, version=None):
 def test_every_spelling_is_the_default_profile_with_that_strategy(name, version):
     for keys in ({"profile": name}, {"plugins": [name]}, {"score": {name: 1}}, Inputs().policy([name])):
         assert effective(keys, version) == effective(by_args(name), version)
-    assert given_policy(name).load(version).effective() == effective(by_args(name), version)
+    assert configuration_of(name, kubernetes=version).effective() == effective(by_args(name), version)
 
 
 GPU = [{"name": "nvidia.com/gpu", "weight": 3}]
@@ -92,7 +93,7 @@ def test_contradictions_and_typos_are_errors(keys, message):
     ],
 )
 def test_an_empty_part_of_a_name_is_an_error_with_the_input_and_the_fix(text, problem, fix):
-    for read in (Inputs().policy, lambda one: given_policy(one).load(), lambda one: effective({"profile": one})):
+    for read in (Inputs().policy, lambda one: configuration_of(one), lambda one: effective({"profile": one})):
         with pytest.raises(InputError, match=problem) as caught:
             read(text)
         assert repr(text) in caught.value.message and fix in caught.value.hint
@@ -103,7 +104,7 @@ def test_a_configuration_may_come_through_a_pipe():
     reading, writing = os.pipe()
     os.write(writing, b"podMaxBackoffSeconds: 77")
     os.close(writing)
-    assert given_policy(f"/dev/fd/{reading}").load().pod_max_backoff_seconds == 77
+    assert configuration_of(f"/dev/fd/{reading}").pod_max_backoff_seconds == 77
     os.close(reading)
 
 
@@ -120,7 +121,7 @@ def test_the_name_and_the_arguments_share_one_run(tmp_path):
     waits = result.summary("job_wait_mean")["job_wait_mean"].round(1).to_dict()
     assert waits == {"default": 32.7, "named": 0, "bare": 0, "args": 0}
     assert len(list((tmp_path / "runs").iterdir())) == 2
-    assert given_policy(tmp_path, "named").load().effective() == effective(by_args())
+    assert configuration_of(tmp_path, "named").effective() == effective(by_args())
 
 
 def test_a_policy_of_an_experiment_is_selected_by_name_and_axis(tmp_path):
@@ -129,10 +130,10 @@ def test_a_policy_of_an_experiment_is_selected_by_name_and_axis(tmp_path):
         "  policy: {packed: MostAllocated, swept: {score: {MostAllocated: '${w}'}}}\n  w: [1, 5]\n"
     )
     for name in ("packed", "swept,w=1"):
-        assert given_policy(tmp_path, name).load().effective() == effective(by_args(), "1.30")
+        assert configuration_of(tmp_path, name).effective() == effective(by_args(), "1.30")
     for name, message in {None: "packed, swept", "other": "no policy 'other'", "swept": "--policy swept,w=5"}.items():
         with pytest.raises(InputError, match=message):
-            given_policy(tmp_path / "experiment.yaml", name)
+            configuration_of(tmp_path / "experiment.yaml", name)
 
 
 @pytest.mark.slow
@@ -143,7 +144,7 @@ def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
     assert len(policies) == 6
     for name, keys in policies.items():
         assert effective(Inputs().policy(name)) == effective(keys), name
-        assert given_policy(name).load().effective() == effective(keys), name
+        assert configuration_of(name).effective() == effective(keys), name
 
 
 @pytest.mark.parametrize(
@@ -171,7 +172,7 @@ def test_a_printed_name_combines_with_other_names_and_arguments():
     assert effective({"profile": "fcfs", "args": {"Fifo": {"headOfLine": False}}}) == effective({"plugins": ["Fifo"]})
     assert effective({"profile": "most-allocated"}) == effective(by_args())
     with pytest.raises(InputError, match="unknown plugin 'best-fat'"):
-        given_policy("best-fat").load()
+        configuration_of("best-fat")
 
 
 @pytest.mark.slow

@@ -12,12 +12,11 @@ import pytest
 import yaml
 
 from ksched.errors import InputError
-from ksched.experiments.given_policy import GivenPolicy, given_policy
-from ksched.experiments.policy import PolicyFragment
-from ksched.experiments.profile_export import export_policy, smallest_configuration
 from ksched.framework import default_configuration, load_configuration
 from ksched.framework.configure.configuration import API_VERSION, KIND
 from ksched.framework.kubernetes.version import known_versions
+from ksched.policies import Policy, PolicyFragment, read_policy
+from ksched.policies.export import export_policy, smallest_configuration
 
 VERSIONS = [version.name for version in known_versions()]
 HEAD = {"apiVersion": API_VERSION, "kind": KIND}
@@ -80,7 +79,7 @@ def random_fragment(seed, version):
 
 
 def policy_of(keys):
-    return GivenPolicy(PolicyFragment(**keys), Path(), "policy")
+    return Policy(PolicyFragment(**keys), Path(), "policy")
 
 
 def effective(loaded):
@@ -190,7 +189,7 @@ def test_kube_scheduler_completes_an_export_to_the_policy(seed, installed_versio
 def test_kube_scheduler_accepts_several_profiles_and_an_extender(installed_version, tmp_path):
     data = {"profiles": [{}, {"schedulerName": "packer", **MOST}], "extenders": TOP["extenders"][0], "parallelism": 4}
     (tmp_path / "two.yaml").write_text(yaml.safe_dump(HEAD | data))
-    policy = given_policy(tmp_path / "two.yaml")
+    policy = read_policy(tmp_path / "two.yaml")
     exported = export_policy(policy, installed_version)
     assert exported.configuration["profiles"] == [{"schedulerName": "default-scheduler"}, data["profiles"][1]]
     assert "Settings of the process are left out: parallelism." in exported.notes

@@ -12,11 +12,12 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.experiments.policy import SchedulerSource, keeping_gangs_whole
 from ksched.framework import Status, plugin_record
 from ksched.framework.configure import registry
 from ksched.framework.mistakes import hooks
 from ksched.framework.plugin_record import DECLARATIONS, PluginRecord, read_plugin
+from ksched.policies.completion import keeping_gangs_whole
+from ksched.runs.run_spec import SchedulerSource
 
 DEFAULTS = {field.name: field.default for field in dataclasses.fields(PluginRecord)}
 FLAGS = [name for name in DECLARATIONS if isinstance(DEFAULTS[name], bool)]

@@ -7,7 +7,7 @@ import yaml
 
 from ksched import load_configuration
 from ksched.errors import InputError
-from ksched.experiments.given_policy import given_policy
+from tests.policies import configuration_of
 
 VOLCANO = {"actions": "enqueue, allocate", "tiers": [{"plugins": [{"name": "gang"}]}]}
 YUNIKORN = {"partitions": [{"name": "default", "queues": [{"name": "root"}]}]}
@@ -70,12 +70,12 @@ def test_a_file_of_another_tool_is_named(tmp_path, documents, tool):
     path = tmp_path / "other.yaml"
     path.write_text("\n---\n".join(map(json.dumps, documents)))
     with pytest.raises(InputError, match=rf"other\.yaml.*does not read.*{tool}"):
-        given_policy(str(path)).source(None).load()
+        configuration_of(str(path))
 
 
 def test_an_empty_list_of_profiles_means_the_default(tmp_path):
     (tmp_path / "empty.yaml").write_text("profiles: []")
-    loaded = given_policy(tmp_path / "empty.yaml").source(None).load()
+    loaded = configuration_of(tmp_path / "empty.yaml")
     assert loaded.effective() == load_configuration({}).effective()
 
 

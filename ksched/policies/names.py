@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
-from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched.documents import load_documents
 from ksched.errors import InputError
 from ksched.framework import default_configuration
 from ksched.framework.configure import registry
-from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.normalizers import MAX_NODE_SCORE
-from ksched.framework.plugin_record import read_plugin
-from ksched.framework.protocols import is_shipped
 
 DEFAULT = "default"
 DECIDING_WEIGHT = MAX_NODE_SCORE + 1
 """One point at this weight outweighs any score at weight 1, which thus only breaks ties."""
+
+
+class Addition(NamedTuple):
+    """A plugin that a policy gets without naming it."""
+
+    plugin: str
+    reason: str
+
+    def __str__(self) -> str:
+        return f"{self.plugin}: {self.reason}"
 
 
 class QueuePolicy(NamedTuple):
@@ -104,58 +109,50 @@ def split_names(text: str, base: Path = Path(), where: str | None = None) -> lis
 
 
 def fragment_of_names(names: Sequence[str], base: Path | None = None, where: str | None = None) -> dict[str, Any]:
-    """Return the fragment that enables plugins at all their extension points.
+    """Return the fragment that enables plugins at all their extension points, with the companions that they declare.
 
-    If any of them scores, they replace the default scores. A shipped score by itself gets its recommended tie-breaker.
+    If any of them scores, they replace the default scores, unless ``default`` is among the names.
     """
+    return _expand_names(names, base, where)[0]
+
+
+def companions_of(names: Sequence[str], base: Path | None = None, where: str | None = None) -> list[Addition]:
+    """List the plugins that :func:`fragment_of_names` adds."""
+    return _expand_names(names, base, where)[1]
+
+
+def _expand_names(names: Sequence[str], base: Path | None, where: str | None) -> tuple[dict[str, Any], list[Addition]]:
     queued = (QUEUE_POLICIES[name] for name in names if name in QUEUE_POLICIES)
     args = {plugin: dict(values) for policy in queued for plugin, values in policy.args.items()}
-    names = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
-    plugins = [name for name in names if name not in SCORING_STRATEGIES]
-    classes = {name: registry.find(name, base=base, where=where).cls for name in plugins}
-    own = {getattr(cls, "name", None) for cls in classes.values()}
-    score = {name: 1 for name, cls in classes.items() if read_plugin(cls).implements("score")}
-    if len(score) == 1 and plugins == names:
-        (name,) = score
-        if tie_breaker := tie_breaker_of(classes[name]):
-            score = {name: DECIDING_WEIGHT, tie_breaker: 1}
-    fragment = {
-        "plugins": names,
-        "score": score,
-        "filter": [name for cls in classes.values() for name in _companions(cls) if name not in own],
-        "args": args,
+    plugins = [plugin for name in names if name != DEFAULT for plugin in plugins_of(name, base, where)]
+    records = {
+        name: registry.find(name, base=base, where=where).record for name in plugins if name not in SCORING_STRATEGIES
     }
-    return {key: value for key, value in fragment.items() if value}
+    score = {}
+    if DEFAULT not in names:
+        score = {name: 1 for name, record in records.items() if record.implements("score")}
+
+    additions = []
+    has_strategy = any(name in SCORING_STRATEGIES for name in plugins)
+    if len(score) == 1 and not has_strategy:
+        (name,) = score
+        if tie_breaker := records[name].tie_breaker_plugin:
+            score = {name: DECIDING_WEIGHT, tie_breaker: 1}
+            additions.append(Addition(tie_breaker, f"breaks the ties of {name}, which random choices would weaken"))
+
+    own = {record.name for record in records.values()}
+    needed = {other: record.name for record in records.values() for other in record.needs_plugins if other not in own}
+    additions += [Addition(other, f"{name} needs it") for other, name in needed.items()]
+    fragment = {"plugins": plugins, "score": score, "filter": list(needed), "args": args}
+    return {key: value for key, value in fragment.items() if value}, additions
 
 
-def with_gpu_share(fragment: dict[str, Any]) -> dict[str, Any]:
-    """Add GpuShare, which places GPU pods device by device, to a fragment in the short form."""
-    plugins = fragment.get("plugins", ())
-    if "profile" in fragment or "GpuShare" in (*plugins, *fragment.get("filter", ())):
-        return fragment
-    return fragment | {"plugins": [*plugins, "GpuShare"]}
-
-
-def _companions(cls: type) -> list[str]:
-    """List the plugins that a shipped plugin needs, such as GpuShare for FGD, from its docstring's ``Use:`` line."""
-    shipped = (base for base in cls.__mro__ if base.__module__.startswith("ksched_plugins.") and about(base).use)
-    if (base := next(shipped, None)) is None:
+def names_in_profile(text: str | None, folder: Path, where: str) -> list[str]:
+    """Return the names that a fragment's ``profile`` holds; none if it is absent or a file."""
+    if text is None or is_profile_file(folder / text):
         return []
-    return [name for name in _recommended(base).get("filter", ()) if name != base.__name__]
-
-
-def tie_breaker_of(cls: type) -> str | None:
-    """Name the plugin that a shipped score needs to reach its published strength if ties are broken at random."""
-    score = _recommended(cls).get("score", {}) if is_shipped(cls) else {}
-    if score.get(cls.__name__) != DECIDING_WEIGHT:
-        return None
-    return next(str(name) for name in score if name != cls.__name__)
-
-
-@cache
-def _recommended(cls: type) -> Mapping[str, Any]:
-    """Return the policy in the ``Use:`` line of a shipped plugin's docstring."""
-    return dict(load_documents(f"use: {{{about(cls).use or ''}}}")[0].data["use"])
+    is_missing_file = "/" in text and ":" not in text and ".py" not in text
+    return [] if is_missing_file else split_names(text, folder, where)
 
 
 def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> dict[str, Any]:
@@ -164,10 +161,11 @@ def expand_profile_name(keys: Mapping[str, Any], folder: Path, where: str) -> di
     A bare policy in an experiment file arrives as ``profile``, and other axes may have added keys to it.
     """
     text = keys.get("profile")
-    if text is None or is_profile_file(folder / text) or ("/" in text and ":" not in text and ".py" not in text):
+    names = names_in_profile(text, folder, where)
+    if not names:
         return dict(keys)
     expanded = {key: value for key, value in keys.items() if key != "profile"}
-    for key, value in fragment_of_names(split_names(text, folder, where), folder, where).items():
+    for key, value in fragment_of_names(names, folder, where).items():
         other = expanded.get(key) or type(value)()
         if type(other) is not type(value):
             hint = "write the other plugins as a list"

@@ -17,14 +17,16 @@ import yaml
 
 from ksched.documents import Document, validated
 from ksched.errors import InputError
-from ksched.experiments.given_policy import GivenPolicy, given_policy
-from ksched.experiments.policy import PolicyFragment
-from ksched.experiments.upstream_limits import check_exportable, without_gpu_share
 from ksched.framework import SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import EVERYTHING
 from ksched.framework.configure.registry import FIT
 from ksched.framework.kubernetes.version import Version
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
+from ksched.policies.cluster_traits import ClusterTraits
+from ksched.policies.completion import complete
+from ksched.policies.fragment import PolicyFragment
+from ksched.policies.reading import Policy, policy_of, read_policy
+from ksched.policies.upstream_limits import check_exportable, without_gpu_share
 
 _PERCENTAGE = "percentageOfNodesToScore"
 _PROCESS_KEYS = (
@@ -71,13 +73,13 @@ def smallest_configuration(
     """
     if isinstance(fragment, Mapping):
         fragment = validated(PolicyFragment, Document(dict(fragment), where))
-    policy = GivenPolicy(fragment, folder, where) if isinstance(fragment, PolicyFragment) else given_policy(fragment)
+    policy = policy_of(fragment, folder, where) if isinstance(fragment, PolicyFragment) else read_policy(fragment)
     return export_policy(policy, kubernetes, scheduler_name).configuration
 
 
-def export_policy(policy: GivenPolicy, kubernetes: str | None = None, scheduler_name: str | None = None) -> Export:
+def export_policy(policy: Policy, kubernetes: str | None = None, scheduler_name: str | None = None) -> Export:
     """Return the result of :func:`smallest_configuration` with its notes."""
-    source = policy.source(kubernetes)
+    source = complete(policy, ClusterTraits(), kubernetes).source
     whole = source.load()
     named = whole.named(scheduler_name)
     loaded = replace(named, profiles=tuple(map(without_gpu_share, named.profiles)))

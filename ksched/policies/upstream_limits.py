@@ -23,7 +23,7 @@ _PREPARED = (("NodeResourcesFit", "preFilter", "filter"), ("TaintToleration", "p
 
 
 def without_gpu_share(profile: Profile) -> Profile:
-    """Remove GpuShare, which commands add to every policy. It changes no decision for pods that take whole GPUs."""
+    """Remove GpuShare, which GPU scores need. It changes no decision for pods that take whole GPUs."""
 
     def others(points: Mapping[str, tuple[Enabled, ...]]) -> dict[str, tuple[Enabled, ...]]:
         return {

@@ -29,9 +29,9 @@ def under_recorded_queues(source: SchedulerSource, manifests: Sequence[Json], *,
 
 def _with_queues(profile: Json, source: SchedulerSource, manifests: Sequence[Json], enable: bool) -> Json:
     plugins = profile.get("plugins") or {}
-    plugin = _quota_plugin(_names(plugins, "enabled"), source)
+    plugin = _quota_plugin(names_under(plugins, "enabled"), source)
     if plugin is None:
-        if not enable or KUEUE in _names(plugins, "disabled"):
+        if not enable or KUEUE in names_under(plugins, "disabled"):
             return profile
         plugin = registry.find(KUEUE)
         # At its own point, since a profile may disable all of multiPoint's plugins there.
@@ -49,7 +49,8 @@ def _with_queues(profile: Json, source: SchedulerSource, manifests: Sequence[Jso
     return {**profile, "plugins": plugins, "pluginConfig": [*others, completed]}
 
 
-def _names(plugins: Mapping[str, Any], key: str) -> list[str]:
+def names_under(plugins: Mapping[str, Any], key: str) -> list[str]:
+    """List the plugins that a profile's ``plugins`` have under ``enabled`` or ``disabled``, at any point."""
     return [entry["name"] for point in plugins.values() for entry in (point or {}).get(key) or ()]
 
 

@@ -1,0 +1,89 @@
+"""What a policy has to know about the cluster and the workload that it will run on."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from ksched.objects import KubeObject, PodSpec
+from ksched.objects.apis.coscheduling import CoschedulingGroup
+from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
+from ksched.objects.resources import pod_requests
+from ksched.objects.wellknown import GANG
+from ksched.runs.replay_options import claims_gpus
+from ksched.traces import Trace
+from ksched.traces.kubernetes.recorded import recorded_queues
+from ksched.traces.load import requests
+from ksched.traces.pod_metadata import gang_count
+from ksched.traces.trace import column
+
+
+@dataclass(frozen=True)
+class ClusterTraits:
+    """The properties of a workload that call for plugins beyond a policy's own.
+
+    Attributes:
+        shares_gpus: Whether a pod asks for a part of a GPU.
+        has_gangs: Whether some pods must start together.
+        one_per_node: Whether a job needs a node for each of its pods.
+        queues: The recorded objects of Kueue as JSON, if there are any.
+        enforces_quotas: Whether their quotas apply.
+    """
+
+    shares_gpus: bool = False
+    has_gangs: bool = False
+    one_per_node: bool = False
+    queues: str = ""
+    enforces_quotas: bool = False
+
+    @classmethod
+    def of_trace(cls, trace: Trace) -> ClusterTraits:
+        """Return the traits of a trace that is replayed at its recorded times."""
+        one_per_node = bool(column(trace.workloads, "one_per_node", False).any())
+        queues = recorded_queues(trace)
+        return cls(
+            shares_gpus=bool((requests(trace)["gpu"] % MILLI_PER_GPU).any()),
+            has_gangs=one_per_node or gang_count(trace) > 0,
+            one_per_node=one_per_node,
+            queues=json.dumps(queues) if queues else "",
+            enforces_quotas=bool(queues),
+        )
+
+    @classmethod
+    def of_objects(cls, objects: Iterable[KubeObject]) -> ClusterTraits:
+        """Return the traits of pods, workloads and pod groups."""
+        shares_gpus = False
+        has_gangs = False
+        for obj in objects:
+            has_gangs |= isinstance(obj, CoschedulingGroup)
+            for pod in _pods_and_templates(obj):
+                has_gangs |= pod.metadata is not None and GANG in pod.metadata.annotations
+                shares_gpus |= pod_requests(pod.spec).get(GPU_MILLI, 0) % MILLI_PER_GPU > 0
+        return cls(shares_gpus, has_gangs)
+
+    def in_replay(self, replay: Mapping[str, Any]) -> ClusterTraits:
+        """Return what is left of a trace's traits under resolved replay options."""
+        traits = self
+        if replay["mode"] == "inflate":  # pods arrive one by one
+            traits = replace(traits, has_gangs=False, one_per_node=False)
+        if replay["mode"] != "timestamp":
+            traits = replace(traits, enforces_quotas=False)
+        if claims_gpus(replay):  # DynamicResources allocates them
+            traits = replace(traits, shares_gpus=False)
+        return traits
+
+
+ANY_CLUSTER = ClusterTraits(shares_gpus=True, has_gangs=True)
+"""A cluster whose pods are not known in advance. The plugins for these traits leave other pods where they would go."""
+
+
+def _pods_and_templates(obj: Any) -> Iterator[Any]:
+    """Yield a pod itself, or the pod template of a workload."""
+    spec = getattr(obj, "spec", None)
+    if isinstance(spec, PodSpec):
+        yield obj
+    for key in ("template", "job_template"):
+        if (template := getattr(spec, key, None)) is not None:
+            yield from _pods_and_templates(template)

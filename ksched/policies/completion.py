@@ -1,0 +1,130 @@
+"""The second step: complete a policy for the cluster on which it will run.
+
+A plugin that the policy disables is never added. An explicit profile keeps its own way of placing GPUs; it only gets
+the plugins without which gangs would be split or recorded quotas ignored.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from ksched.errors import InputError
+from ksched.framework import SchedulerConfiguration
+from ksched.framework.configure import registry
+from ksched.policies.cluster_traits import ClusterTraits
+from ksched.policies.expansion import scheduler_source
+from ksched.policies.names import Addition, companions_of
+from ksched.policies.reading import Policy
+from ksched.policies.recorded_queues import KUEUE, names_under, under_recorded_queues
+from ksched.runs.run_spec import SchedulerSource
+
+GANG_PLUGIN = "ksched_plugins.groups.coscheduling:Coscheduling"
+ONE_PER_NODE_PLUGIN = "ksched_plugins.groups.one_pod_per_node:OnePodPerNode"
+_GPU_PLUGIN = "GpuShare"
+_REASONS = {
+    _GPU_PLUGIN: "places a pod that asks for a share of a GPU on one device",
+    KUEUE: "enforces the recorded quotas",
+    GANG_PLUGIN: "starts the pods of a gang together",
+    ONE_PER_NODE_PLUGIN: "keeps apart the pods of a job that needs a node for each",
+}
+
+
+class CompletedPolicy(NamedTuple):
+    """A scheduler configuration, and the plugins in it that the policy does not name."""
+
+    source: SchedulerSource
+    additions: tuple[Addition, ...]
+
+    def load(self) -> SchedulerConfiguration:
+        """Return the checked configuration."""
+        return self.source.load()
+
+
+def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = None) -> CompletedPolicy:
+    """Expand a policy for a cluster and a version of Kubernetes, by default the policy's own.
+
+    Raises:
+        InputError: The policy is invalid, or is an external scheduler.
+    """
+    if policy.fragment.command is not None:
+        hint = "name its configuration instead"
+        raise InputError("this policy is an external scheduler", where=policy.where, hint=hint)
+    written = as_written(policy, kubernetes)
+    source = written
+    if cluster.shares_gpus and not policy.is_explicit:
+        source = _with_gpu_devices(source)
+    if cluster.queues:
+        source = under_recorded_queues(source, json.loads(cluster.queues), enable=cluster.enforces_quotas)
+    if cluster.has_gangs:
+        source = keeping_gangs_whole(source, one_per_node=cluster.one_per_node)
+
+    additions = companions_of(policy.names, policy.folder, policy.where)
+    added = {
+        name
+        for before, after in zip(written.data["profiles"], source.data["profiles"], strict=True)
+        for name in set(_enabled(after)).difference(_enabled(before))
+    }
+    additions += [Addition(_short(name), reason) for name, reason in _REASONS.items() if name in added]
+    return CompletedPolicy(source, tuple(additions))
+
+
+def as_written(policy: Policy, kubernetes: str | None = None) -> SchedulerSource:
+    """Expand a policy without additions, as an external scheduler gets it."""
+    version = kubernetes or policy.kubernetes
+    return scheduler_source(policy.fragment, policy.folder, where=policy.where, kubernetes=version)
+
+
+def _with_gpu_devices(source: SchedulerSource) -> SchedulerSource:
+    """Add GpuShare to the only profile, unless that has a plugin of this name or disables it."""
+    # The profile cannot be loaded yet, since it may have arguments for the missing plugin.
+    (profile,) = source.data["profiles"]
+    if _GPU_PLUGIN in (*_plugin_names(profile, source), *names_under(profile.get("plugins") or {}, "disabled")):
+        return source
+    return replace(source, data={**source.data, "profiles": [_enabling(profile, [_GPU_PLUGIN])]})
+
+
+def _plugin_names(profile: Mapping[str, Any], source: SchedulerSource) -> Iterator[str]:
+    for reference in _enabled(profile):
+        yield registry.find(reference, base=source.base, where=source.where).name
+
+
+def keeping_gangs_whole(source: SchedulerSource, *, one_per_node: bool = False) -> SchedulerSource:
+    """Add gang scheduling to the profiles of ``source`` that lack it, and OnePodPerNode if asked to.
+
+    A Permit plugin replaces Coscheduling only if it declares ``keeps_gangs``. A run warns if another one holds a gang.
+    """
+    loaded = source.load()
+    gang_schedulers = {plugin.name for plugin in loaded.declarations if plugin.keeps_gangs}
+    profiles = []
+    for profile, written in zip(loaded.profiles, source.data["profiles"], strict=True):
+        needed = []
+        if not any(entry.plugin.name in gang_schedulers for entry in profile.points["permit"]):
+            needed.append(GANG_PLUGIN)
+        if one_per_node:
+            needed.append(ONE_PER_NODE_PLUGIN)
+        multi_point = (written.get("plugins") or {}).get("multiPoint") or {}
+        known = {entry["name"] for entry in multi_point.get("disabled") or ()}
+        known.update(plugin.name for plugin in profile.plugins())
+        profiles.append(_enabling(written, [name for name in needed if known.isdisjoint((name, _short(name)))]))
+    return replace(source, data={**source.data, "profiles": profiles})
+
+
+def _enabling(profile: dict[str, Any], names: list[str]) -> dict[str, Any]:
+    """Return a profile in which further plugins are enabled at all their extension points."""
+    if not names:
+        return profile
+    plugins = profile.get("plugins") or {}
+    multi_point = plugins.get("multiPoint") or {}
+    enabled = [*(multi_point.get("enabled") or ()), *({"name": name} for name in names)]
+    return {**profile, "plugins": {**plugins, "multiPoint": {**multi_point, "enabled": enabled}}}
+
+
+def _enabled(profile: Mapping[str, Any]) -> list[str]:
+    return names_under(profile.get("plugins") or {}, "enabled")
+
+
+def _short(reference: str) -> str:
+    return reference.rpartition(":")[2]
