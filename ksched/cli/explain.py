@@ -113,10 +113,8 @@ def _of_manifests(
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
     gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
     gc.enable()
-    completed = complete(
-        read_policy(profile), ClusterTraits.of_objects(objects), kubernetes or version_of_nodes(objects)
-    )
-    configuration = completed.load()
+    version = kubernetes or version_of_nodes(objects)
+    configuration = complete(read_policy(profile), ClusterTraits.of_objects(objects), version).load()
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

@@ -217,8 +217,9 @@ def never_undone(subject: Subject) -> Iterator[str]:
 
 
 def misnamed(subject: Subject) -> Iterator[str]:
-    """Detect misspelt hook names."""
-    return misspelt(subject.found.cls)
+    """Detect misspelt hook names, and attributes that look like declarations but are none."""
+    yield from misspelt(subject.found.cls)
+    yield from subject.found.record.ignored
 
 
 WARNING_CHECKS: tuple[WarningCheck, ...] = (misnamed, the_opposite, never_undone)

@@ -17,6 +17,7 @@ from ksched.framework.extenders import Extenders
 from ksched.framework.jobs.node_limits import NodeLimits
 from ksched.framework.mistakes import wrong_answer
 from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.plugin_watch import observe_held_gang
 from ksched.framework.protocols import Handle
 from ksched.framework.status import Code, Status
 from ksched.tables import Memo, PodView, SpecInfo
@@ -62,7 +63,9 @@ class BindingCycle:
 
     def assumed(self, plugin: str, pod: PodView, node_name: str) -> PodView:
         """Return a pod as a plugin sees it from Reserve on. Shipped plugins read only the argument ``node_name``."""
-        return pod if plugin in self.shipped else pod.on_node(node_name)
+        if plugin not in self.shipped:
+            pod.assume(node_name)
+        return pod
 
     def reserve(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Reserve. On failure, unreserve all plugins as upstream does and return the status."""
@@ -85,6 +88,7 @@ class BindingCycle:
             if "unreserve" in plugin.hooks:
                 cycle.plugin = plugin.name
                 plugin.call("unreserve", cycle, self.assumed(plugin.name, pod, node_name), node_name)
+        pod.unassume()
 
     def permit(self, cycle: Cycle, pod: PodView, node_name: str) -> Status | None:
         """Run Permit. Return None to proceed, or WAIT with the shortest timeout (at most upstream's 15 minutes).
@@ -100,6 +104,8 @@ class BindingCycle:
                 continue
             if status.code is not Code.WAIT:
                 return status
+            if pod.gang is not None and not (plugin.keeps_gangs or plugin.is_shipped):
+                observe_held_gang(plugin, self.at["permit"])
             timeout_s = cycle.waits[plugin.name] = min(status.timeout_s, _MAX_PERMIT_WAIT_S)
             if waiting is None or timeout_s < waiting.timeout_s:
                 waiting = status if timeout_s == status.timeout_s else replace(status, timeout_s=timeout_s)

@@ -32,6 +32,7 @@ from ksched.framework.events import EventToRegister
 from ksched.framework.extender_transport import ExtenderError
 from ksched.framework.extenders import EXTENDER
 from ksched.framework.listers import Listers
+from ksched.framework.plugin_record import changes_since, read_again
 from ksched.framework.plugin_watch import observed_sort_key
 from ksched.framework.preempt.nominator import Nominator
 from ksched.framework.preempt.preemption import DryRuns, Failure
@@ -86,6 +87,7 @@ class Framework(BindingCycle):
         """The plugins' view of other pods."""
         for plugin in self.with_hook("observe"):
             plugin.call("observe", self.objects)
+            read_again(plugin)
         if profile.features.extended_resources_from_devices and table.served is None:
             table.served = ServedResources(table, self.objects)
         self.nominator = nominator if nominator is not None else Nominator(table)
@@ -137,6 +139,10 @@ class Framework(BindingCycle):
         """Pass the workload's typical pods to plugins; call before the first pod is scheduled."""
         for plugin in self.with_hook("expect"):
             plugin.call("expect", pods)
+            if changes_since(plugin):
+                read_again(plugin)
+                self.deciding = self._deciding_plugins()
+                self._start_cache()
 
     def verify_node_local(self) -> None:
         """Let :meth:`schedule` test the declarations of the user's plugins now and then, and raise NotNodeLocal."""

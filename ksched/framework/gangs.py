@@ -69,7 +69,7 @@ class Gangs:
         succeeded = self._succeeded.get(key)
         for pod in pods:
             uid = pod.uid
-            if pod.node_name:
+            if pod.node_name and not pod.is_assumed:
                 live.bound.add(uid)
                 live.pending.pop(uid, None)
             else:

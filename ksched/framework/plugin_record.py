@@ -1,4 +1,4 @@
-"""The record of a plugin: its hooks and declarations, read and validated once. Nothing else probes a plugin.
+"""The record of a plugin: its hooks and declarations, read in one place. Nothing else probes a plugin.
 
 To add a declaration, add a field to :class:`PluginRecord`. It is either a *setting*, which says how ksched is to treat
 the plugin, or a *promise*, which lets a shortcut leave out calls. A subclass may break a promise, so it inherits none.
@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, fields
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from ksched.errors import InputError, KschedError
+from ksched.errors import KschedError
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.mistakes import hooks, plugin_error
 from ksched.framework.normalizers import Normalizer
@@ -93,6 +93,10 @@ class PluginRecord:
     """The names of the methods that ksched may call."""
     is_shipped: bool
     """Whether ksched's own tests cover it, so that a run need not watch it for mistakes."""
+    ignored: tuple[str, ...] = ()
+    """A warning for each attribute that has a declaration's name, but no valid value for it."""
+    overridden: tuple[str, ...] = ()
+    """The declarations whose values here are ksched's, since the plugin's have proved wrong."""
 
     node_local: bool = _setting()
     """A node's result depends only on that node and the pod's signature. It is inherited, since runs check it."""
@@ -187,19 +191,23 @@ DECLARATIONS: Mapping[str, Declaration] = {
 def read_plugin(plugin: Any) -> PluginRecord:
     """Read a plugin or its class. The record of a class lacks what properties and the constructor declare.
 
-    Raises:
-        InputError: A declaration has an invalid value.
+    An attribute with an invalid value declares nothing: it may be the plugin's own, and older than the declaration.
     """
     cls = plugin if isinstance(plugin, type) else type(plugin)
     name = getattr(plugin, "name", cls.__name__)
     own_hooks = _hooks_of(plugin, cls)
     declared = {}
+    ignored = []
     for attribute, declaration in DECLARATIONS.items():
         if declaration.hook is not None and declaration.hook not in own_hooks:
             continue
         if not declaration.is_inherited and attribute not in vars(cls):
             continue
-        value = _declared_value(plugin, name, attribute)
+        try:
+            value = getattr(plugin, attribute, None)
+        except Exception as error:
+            ignored.append(f"{attribute} raised {error!r}, so it declares nothing; it is read after the constructor")
+            continue
         needs_instance = hasattr(type(value), "__get__") and not callable(value)  # a property or slot of a class
         if value is None or (needs_instance and not declaration.shapes_profile):
             continue
@@ -207,17 +215,32 @@ def read_plugin(plugin: Any) -> PluginRecord:
             declared[attribute] = declaration.parse(value)
         except ValueError as expected:
             shown = f"a {type(value).__name__}" if callable(value) or needs_instance else repr(value)
-            hint = f"set it to {expected}, or rename it if it is not meant for ksched"
-            raise InputError(f"plugin {name}: {attribute} is {shown}", hint=hint) from None
-    return PluginRecord(name, plugin, cls, own_hooks, is_shipped(cls), **declared)
+            remedy = f"set it to {expected}, or rename it if it is not meant for ksched"
+            ignored.append(f"{attribute} is {shown}, so it declares nothing; {remedy}")
+    return PluginRecord(name, plugin, cls, own_hooks, is_shipped(cls), tuple(ignored), **declared)
 
 
-def _declared_value(plugin: Any, name: str, attribute: str) -> Any:
-    try:
-        return getattr(plugin, attribute, None)
-    except Exception as error:
-        hint = "it is read once, right after the constructor"
-        raise InputError(f"plugin {name}: {attribute} raised {error!r}", hint=hint) from error
+def changes_since(record: PluginRecord) -> list[str]:
+    """Name the hooks and declarations that a plugin has set or removed since it was read."""
+    current = read_plugin(record.instance)
+    changed = sorted(current.hooks ^ record.hooks)
+    for attribute in DECLARATIONS:
+        before = getattr(record, attribute)
+        after = getattr(current, attribute)
+        if attribute == "normalizer":  # a property may return a new one each time
+            before = type(before)
+            after = type(after)
+        if before != after and attribute not in record.overridden:
+            changed.append(attribute)
+    return changed
+
+
+def read_again(record: PluginRecord) -> None:
+    """Update a record in place, after a hook in which its plugin may finish setting itself up."""
+    current = read_plugin(record.instance)
+    for attribute in ("hooks", "ignored", *DECLARATIONS):
+        if attribute not in record.overridden:
+            object.__setattr__(record, attribute, getattr(current, attribute))
 
 
 def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:

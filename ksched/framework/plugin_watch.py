@@ -11,7 +11,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.framework.mistakes import line_of, misspelt
-from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.plugin_record import PluginRecord, changes_since
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import UnknownNames
@@ -66,29 +66,41 @@ class PluginWatch:
     """What has been observed of the plugins that ksched does not ship."""
 
     def __init__(self, plugins: Iterable[PluginRecord]) -> None:
-        self._classes: dict[str, type] = {}
+        self._plugins: dict[str, PluginRecord] = {}
         self.narrow_scores: dict[tuple[str, str], ScoreRange] = {}
         """By plugin and method. A range is dropped once it is wide, so a correct plugin costs one lookup per call."""
         self.nan_ranks: dict[str, str] = {}
         """The warning for each plugin that has ranked a job or pod as NaN."""
+        self.held_gangs: dict[str, str] = {}
+        """For each plugin that has held a gang's pod at Permit, the gang scheduler that runs beside it."""
         for plugin in plugins:
             if plugin.is_shipped:
                 continue
-            self._classes[plugin.name] = plugin.cls
+            self._plugins[plugin.name] = plugin
             if (method := final_score_method(plugin)) is not None:
                 self.narrow_scores[plugin.name, method] = ScoreRange()
 
     def warnings(self, nodes: int) -> Iterator[str]:
         """Yield the warnings of a run on this number of ``nodes``."""
-        for name, cls in self._classes.items():
-            for text in misspelt(cls):
+        for name, plugin in self._plugins.items():
+            for text in (*misspelt(plugin.cls), *plugin.ignored, *_late_changes(plugin)):
                 yield about_plugin(name, text)
+        for name, other in sorted(self.held_gangs.items()):
+            problem = f"it made the pods of a gang wait, and {other} runs beside it, which changes when gangs start"
+            yield about_plugin(name, f"{problem}; if it schedules gangs itself, declare keeps_gangs = True")
         for (name, method), scores in self.narrow_scores.items():
             # On a single node, no score decides anything.
-            if nodes != 1 and (warning := scores.warning(self._classes[name], method)):
+            if nodes != 1 and (warning := scores.warning(self._plugins[name].cls, method)):
                 yield about_plugin(name, warning)
         for name, text in sorted(self.nan_ranks.items()):
             yield about_plugin(name, text)
+
+
+def _late_changes(plugin: PluginRecord) -> Iterator[str]:
+    if plugin.instance is plugin.cls:
+        return
+    for name in changes_since(plugin):
+        yield f"{name} changed during the run, which has no effect; set it in the constructor, observe or expect"
 
 
 _watch: PluginWatch | None = None
@@ -135,6 +147,14 @@ def observe_rank(policy: Any, method: str, rank: object) -> None:
     """Record the sort key that a method returned."""
     if _watch is not None and has_nan(rank) and policy.name not in _watch.nan_ranks:
         _watch.nan_ranks[policy.name] = nan_rank_warning(type(policy), method)
+
+
+def observe_held_gang(plugin: PluginRecord, permits: Iterable[PluginRecord]) -> None:
+    """Record that a plugin which does not declare ``keeps_gangs`` holds a gang's pod beside one that does."""
+    if _watch is not None:
+        for other in permits:
+            if other.keeps_gangs:
+                _watch.held_gangs[plugin.name] = other.name
 
 
 def observed_sort_key(

@@ -196,6 +196,7 @@ class Packing:
             if decision.node is None:
                 return Pending(replica, decision.rejections)
             if (status := framework.reserve(cycle, pod, decision.node)) is None:
+                pod.unassume()  # other packings place the same view
                 self.table.add_pod(pod, decision.node, cycle.devices)
                 self._reserved[pod.uid] = cycle
                 self._claims.commit(cycle, pod, decision.node)

@@ -372,7 +372,7 @@ class NodeTable:
         fork = self._fork
         if fork is not None:
             fork.before(node_name)
-        elif self.on_reserve is not None and row is not None and not pod.node_name:
+        elif self.on_reserve is not None and row is not None and (not pod.node_name or pod.is_assumed):
             self.on_reserve(pod, row, devices)
         self._node_of[uid] = node_name
         on_node = self._pods.get(node_name)

@@ -100,6 +100,13 @@ class ExpectedPod:
     count: int
 
 
+class _Assumption(NamedTuple):
+    """A pod's object without a node, and the copy with its reserved node that a view shows instead."""
+
+    pending: Pod
+    shown: Pod
+
+
 class PodView:
     """A pod as plugins see it.
 
@@ -115,7 +122,10 @@ class PodView:
         ('default/web', 500, 10, None)
     """
 
-    __slots__ = ("_label_key", "_start_unit", "gpu", "info", "key", "name", "namespace", "pod", "uid", "workload")
+    __slots__ = (
+        *("_assumption", "_label_key", "_start_unit", "gpu", "info", "key", "name", "namespace", "pod", "uid"),
+        "workload",
+    )
 
     is_current = False
     """Whether the view is certain to show the pod as it is now, so that the scheduler need not look it up."""
@@ -142,6 +152,7 @@ class PodView:
         """The pairing id: the trace workload, or the pod's own key where it belongs to none."""
         self._label_key: tuple[tuple[str, str], ...] | None = None
         self._start_unit: tuple[str, str] | None = None
+        self._assumption: _Assumption | None = None
 
     @property
     def index(self) -> int:
@@ -315,6 +326,35 @@ class PodView:
         view.pod = pod
         view.info = self.info
         return view
+
+    def assume(self, node_name: str) -> None:
+        """Show the node that the pod has reserved, until it is bound or :meth:`unassume` is called; internal.
+
+        The view itself changes, since a plugin may use it as a key from one hook to the next.
+        """
+        if self.node_name == node_name:
+            return
+        pending = self.stored_object
+        self.pod = pending.replaced(spec=pending.spec.replaced(node_name=node_name))
+        self._assumption = _Assumption(pending, self.pod)
+
+    def unassume(self) -> None:
+        """Undo :meth:`assume`; internal."""
+        if self.is_assumed:
+            self.pod = self.stored_object
+        self._assumption = None
+
+    @property
+    def is_assumed(self) -> bool:
+        """Whether :attr:`node_name` is only reserved; internal."""
+        return self._assumption is not None and self._assumption.shown is self.pod
+
+    @property
+    def stored_object(self) -> Pod:
+        """The object without an assumed node; internal."""
+        if self._assumption is not None and self.is_assumed:
+            return self._assumption.pending
+        return self.pod
 
     def on_node(self, node_name: str) -> PodView:
         """Return the pod as it is on a node that it may not be bound to yet (upstream: the assumed pod); internal."""

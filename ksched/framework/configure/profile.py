@@ -96,7 +96,7 @@ class Profile:
         """Return the record of each of the profile's :meth:`instances`."""
         records = {name: read_plugin(instance) for name, instance in instances.items()}
         for name in self.uncached & records.keys():
-            records[name] = replace(records[name], node_local=False)
+            records[name] = replace(records[name], node_local=False, overridden=("node_local",))
         return records
 
     def read_declarations(self) -> list[PluginRecord]:

@@ -104,6 +104,7 @@ class PodRow(PodView):
     job = ""
     plain_labels: Any = _WithIndex()
     plain_annotations: Any = _WithIndex()
+    _assumption = None
     _label_key = None
     _start_unit = None
     started_ns = 0
@@ -182,11 +183,11 @@ class PodRow(PodView):
     @property
     def version(self) -> object:
         """Its object if it is stored as one. A row changes only when it gets its node."""
-        return self.node_name if self.stored is None else self.pod
+        return self.node_name if self.stored is None and self._assumption is None else self.pod
 
     def start_ns(self, parse: Callable[[str], int]) -> int | None:
         """Return status.startTime, which has whole seconds, without building the object."""
-        if self.stored is not None or not self.node_name:
+        if self.stored is not None or self._assumption is not None or not self.node_name:
             return super().start_ns(parse)
         return self.started_ns // SECOND * SECOND
 
@@ -196,6 +197,7 @@ class PodRow(PodView):
     def bind(self, node: str, annotations: Mapping[str, str], now: int) -> None:
         """Note that the pod has a node, where it starts at once."""
         self.node_name, self.started_ns, self._pod = node, now, None
+        self._assumption = None
         if annotations:
             self.plain_annotations = {**self.plain_annotations, **annotations}
         if (job := self.submission.job) is not None:

@@ -368,8 +368,8 @@ class Rows(RowOwner):
         row.is_current = False
         del self._by_uid[row.uid]
         row.stored = stored = StoredPod(row.submission.job, (row.workload, row.index), run_ns)
-        self._store.adopt(stored, row.pod)
-        self._ledger.adopt(row.pod, row.number)
+        self._store.adopt(stored, row.stored_object)
+        self._ledger.adopt(row.stored_object, row.number)
         if row.exit is not None:
             if len(together := row.exit.args[0]) > 1:
                 timers = self._kernel.split(row.exit, [[each] for each in together], priority=END)

@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 import ksched
-from ksched.errors import InputError
 from ksched.framework import Status, plugin_record
 from ksched.framework.configure import registry
 from ksched.framework.mistakes import hooks
@@ -52,18 +51,20 @@ def test_a_flag_is_read_by_its_value(flag):
 
 
 @pytest.mark.parametrize("flag", FLAGS)
-def test_a_flag_that_would_always_count_as_true_is_refused(flag):
+def test_a_flag_that_would_always_count_as_true_is_ignored_with_a_warning(flag):
     for written in ("False", lambda self: False):
-        with pytest.raises(InputError, match=f"plugin Mine: {flag} is"):
-            read_plugin(declaring(flag, written))
+        record = read_plugin(declaring(flag, written))
+        (warning,) = record.ignored
+        assert warning.startswith(f"{flag} is")
+        assert getattr(record, flag) == getattr(read_plugin(declaring("other", 1)), flag)
 
 
 @pytest.mark.parametrize(
     ("attribute", "value"), [("required_node_labels", "rack"), ("normalizer", "minmax"), ("job_stage", "first")]
 )
-def test_an_invalid_setting_is_refused_when_the_class_is_looked_up(attribute, value):
-    with pytest.raises(InputError, match=f"{attribute} is '{value}'"):
-        registry.of_class(declaring(attribute, value))
+def test_an_invalid_setting_is_ignored_with_a_warning(attribute, value):
+    (warning,) = registry.of_class(declaring(attribute, value)).record.ignored
+    assert warning.startswith(f"{attribute} is '{value}'")
 
 
 def test_a_subclass_inherits_settings_but_no_promises():
@@ -80,8 +81,8 @@ def test_a_property_of_a_class_declares_nothing(descriptor):
 
 
 def test_a_property_that_fails_is_named():
-    with pytest.raises(InputError, match="node_local raised ZeroDivisionError"):
-        read_plugin(declaring("node_local", property(lambda self: 1 / 0))())
+    (warning,) = read_plugin(declaring("node_local", property(lambda self: 1 / 0))()).ignored
+    assert warning.startswith("node_local raised ZeroDivisionError")
 
 
 @pytest.mark.parametrize("descriptor", [property, cached_property])
