@@ -2,8 +2,8 @@
 
     python -m tests.benchmarks.separate_period_rates FIRST END
 
-It needs Huawei-East-1, Philly and Alibaba's DLRM trace under KSCHED_DATA. A sample is 50 to 2,000 jobs, drawn at random
-from a stretch of one of them, on nodes that are so small that about twelve are in use. Both policies follow one score,
+It needs Huawei-East-1, Philly and Alibaba's DLRM trace under KSCHED_DATA. A sample is 50 to 1,000 jobs, drawn at random
+from a stretch of one of them, on nodes that are so small that up to ten are in use. Both policies follow one score,
 except for the jobs on which a coin falls, which go to any busy node. They differ only in that coin. Every sample has
 its own jobs, marks and coins, so the pairs are independent.
 """
@@ -28,9 +28,10 @@ from ksched.traces.trace import column, valid
 
 DAY = 86_400
 TRACES = ("huawei-east-1:vms", "philly:pollux", "alibaba-dlrm-2025:instances")
-SIZES = (50, 200, 200, 600, 600, 2000)
+SIZES = (50, 50, 200, 200, 500, 1000)
 SCORES = ("first fit", "most allocated", "any fit")
-NODES_IN_USE = 12
+NODES_IN_USE = 10
+JOBS_PER_NODE = 5
 
 
 class Coin:
@@ -73,9 +74,14 @@ def sample_trace(jobs, count, random):
     drawn = stretch.sample(min(count, len(stretch)), random_state=random).sort_values("submit")
     if len(drawn) < min(SIZES):
         return sample_trace(jobs, count, random)
-    in_stretch_s = np.minimum(drawn["run"], drawn["submit"].max() - drawn["submit"])
-    demand = (in_stretch_s * drawn["cpu"]).sum() / np.ptp(drawn["submit"])
-    cores = math.ceil(max(demand / NODES_IN_USE, 2 * drawn["cpu"].median()))
+    cores = math.ceil(JOBS_PER_NODE * drawn["cpu"].median())
+    for _ in range(12):  # a sample is sparser than its trace, so its jobs have to last longer to meet
+        in_stretch_s = np.minimum(drawn["run"], drawn["submit"].max() - drawn["submit"])
+        demand = (in_stretch_s * drawn["cpu"].clip(upper=cores)).sum() / np.ptp(drawn["submit"])
+        if demand >= min(NODES_IN_USE, count / 20) * cores:
+            break
+        drawn = drawn.assign(run=1.5 * drawn["run"])
+    cores = max(cores, math.ceil(demand / NODES_IN_USE))
     drawn = drawn.assign(cpu=drawn["cpu"].clip(upper=cores), mem_gb=0, job=[f"j{row}" for row in drawn.index])
     drawn["prefers"] = np.where(random.random(len(drawn)) < 0.3, "disk=ssd", "")
     nodes = pd.DataFrame({"name": [f"n{number:02}" for number in range(60)], "cpu": cores, "mem_gb": 1})
@@ -86,14 +92,15 @@ def sample_trace(jobs, count, random):
 
 def verdicts(trace, random):
     """Return, for each metric in which two twins differ on the whole trace, whether it gets a verdict."""
-    shared = {"rule": str(random.choice(SCORES)), "chance": float(random.choice([0.02, 0.1, 0.3]))}
+    shared = {"rule": str(random.choice(SCORES)), "chance": float(random.choice([0.05, 0.15, 0.4]))}
     shared["heeds"] = bool(random.random() < 0.5)
     policies = {
         name: {"score": {Coin: 1}, "args": {"Coin": shared | {"salt": int(random.integers(2**31))}}} for name in "ab"
     }
     options = {"replay": {"expand": "pods", "decisions": "none"}, "replicates": {"separate_periods": 8}}
     with tempfile.TemporaryDirectory() as folder:
-        results = ksched.evaluate(policies, trace, output=folder, jobs=1, progress=False, **options).sweep.results
+        ksched.evaluate(policies, trace, output=folder, jobs=1, progress=False, **options)
+        results = ksched.open_results(folder)
         _, estimates = pairs_and_estimates(results, {name: all_metrics()[name] for name in SEPARATE_PERIOD_METRICS})
     differing = {key[2]: estimate for key, estimate in estimates.items() if estimate.found.difference}
     return {name: each.typical.p < SIGNIFICANT and not each.objection for name, each in differing.items()}

@@ -1024,6 +1024,13 @@ def period_of_replay(s, rng):
         s.replicates = {"periods": 1}
 
 
+@feature(0.1, group="rival")
+def separate_period(s, rng):
+    is_spread = len({job.submit for job in s.jobs}) > 1 and "horizon" not in s.replay
+    if s.replay.get("mode", "timestamp") == "timestamp" and is_spread:
+        s.replicates = {"separate_periods": 1}
+
+
 @feature(0.1, group="rival", needs="direct")
 def draw_of_trace(s, rng):
     linked = {name for job in s.jobs if job.after for name in (job.name, *job.after)}

@@ -241,7 +241,24 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
         expected |= summarise(family, values.values())
     for resource in RESOURCES:
         expected |= _resource_metrics(run, resource)
-    return expected
+    return expected | _placement_metrics(run)
+
+
+def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
+    submissions = [job["t_submit_us"] for job in run.jobs.values()]
+    first, last = min(submissions), max(submissions)
+    if first == last or run.scenario.windowed or run.scenario.replicates:
+        return {}
+    times = sorted({first, last, *(time for time in run.instants if first < time < last)})
+    counts = [len(_nodes_up(run, time) & {pod["node"] for pod in run.holding(time)}) for time in times]
+    area = sum(count * (following - time) for count, time, following in zip(counts, times, times[1:], strict=False))
+    return {("nodes_in_use_mean", ""): area / (last - first), ("nodes_in_use_max", ""): max(counts)}
+
+
+def _nodes_up(run: Observed, time: int) -> set[str]:
+    nodes = [node for node in run.tables["nodes"] if node["t_add_us"] <= time < (node["t_remove_us"] or math.inf)]
+    down = [crash["nodes"] for crash in run.crashes if crash["t_begin_us"] <= time < (crash["t_end_us"] or math.inf)]
+    return {node["node"] for node in nodes}.difference(*down)
 
 
 def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], float | None]:
@@ -250,10 +267,7 @@ def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], flo
     end_us = WINDOW_S * US if run.scenario.windowed and not cut_off else run.end_us
     for time, following in zip(run.instants, [*run.instants[1:], end_us], strict=True):
         nodes = [n for n in run.tables["nodes"] if n["t_add_us"] <= time < (n["t_remove_us"] or math.inf)]
-        down = [
-            crash["nodes"] for crash in run.crashes if crash["t_begin_us"] <= time < (crash["t_end_us"] or math.inf)
-        ]
-        names = {node["node"] for node in nodes}.difference(*down)
+        names = _nodes_up(run, time)
         held = sum(pod[column] for pod in run.holding(time) if pod["node"] in names)
         total = sum(capacity(node, column) for node in nodes)
         share = 100 * held / total if total else 0

@@ -145,9 +145,9 @@ def test_metrics_that_restate_each_other_share_their_p(six: Path) -> None:
 
 @pytest.mark.slow
 def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: Comparison) -> None:
-    pods, times = [("scheduled_pods", "")], [("job_wait_mean", ""), ("job_wait_p99", "")]
+    pods = [("scheduled_pods", "")]
     states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance")]
-    assert list(found.primary) == [*pods, *times, *states, ("failed_pods", "")]
+    assert list(found.primary) == [("job_wait_mean", ""), *pods, ("job_wait_p99", ""), *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]
     assert list(found_inflated.primary) == [*pods, *states, ("failed_pods", "")]
     assert not found.declared

@@ -140,7 +140,8 @@ def test_a_crash_costs_completion_time(tmp_path):
 
 @pytest.mark.slow
 def test_equal_times_on_other_nodes_are_pointed_out(tmp_path):
-    found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], {"spread": {}, "packed": {"score": {"FirstFit": 1}}}, nodes=2)
+    policies = {"spread": {}, "packed": {"score": {"FirstFit": 1}}}
+    found = simulate(tmp_path, [(0, 2, 60), (1, 2, 60)], policies, nodes=2, primary=["job_wait_mean"])
     assert list(found.overlap["retimed"]) == [0] and validity._same_outcome(found)
 
 

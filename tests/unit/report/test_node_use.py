@@ -29,13 +29,13 @@ def run_of(*, timed: bool) -> RunTables:
 
 
 def test_each_bin_is_the_mean_over_its_time() -> None:
-    held = _held(run_of(timed=True), "cpu", True, {"a": 0, "b": 1}, 2, np.array([0.0, 20.0, 40.0]))
+    held = _held(run_of(timed=True), "cpu", True, pd.Index(["a", "b"]), np.array([0.0, 20.0, 40.0]))
     assert held.tolist() == [[1000, 1000], [0, 4000]]
 
 
 def test_without_time_pods_stay_from_their_arrival_on() -> None:
     # Demand has reached 25%, 75% and 87.5% of 8 cores when the pods have arrived.
-    held = _held(run_of(timed=False), "cpu", False, {"a": 0, "b": 1}, 2, np.array([0.0, 50.0, 100.0]))
+    held = _held(run_of(timed=False), "cpu", False, pd.Index(["a", "b"]), np.array([0.0, 50.0, 100.0]))
     assert held.tolist() == [[1000, 2000], [0, 2000]]
 
 
@@ -58,7 +58,7 @@ def test_many_maps_get_coarser_and_too_many_are_left_out() -> None:
 @pytest.mark.slow
 def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparison, timed: Path) -> None:
     use = node_use.node_use(found, "demo", "cpu")
-    assert (use.seed, use.timed, len(use.labels)) == ("42", True, 20)
+    assert (use.replicate, use.timed, len(use.labels)) == ("seed 42", True, 20)
     cells = use.cells[use.cells["policy"] == "default"]
     pods = open_results(timed).table("pods", policy="default", seed="42").dropna(subset=["t_scheduled_us"])
     end = next(run.t_end_us for run in found.results.finished if run.axes["policy"] == "default")
@@ -69,7 +69,8 @@ def test_rows_are_groups_of_neighbours_and_add_up_to_the_cluster(found: Comparis
 
 @pytest.mark.slow
 def test_a_big_cluster_is_binned_with_labels(tmp_path: Path) -> None:
-    comparison = compare(open_results(fabricate(tmp_path, Plan({"a": Effect()}, seeds=(1,), nodes=500, pods=60))))
+    comparison = compare(open_results(fabricate(tmp_path, Plan({"a": Effect()}, seeds=(1,), nodes=5000, pods=60))))
     use = node_use.node_use(comparison, "demo", "cpu")
-    assert len(use.labels) == node_use.MOST_ROWS and use.labels[0] == "n-0 +20"
-    assert sum(int(label.partition(" +")[2] or 0) + 1 for label in use.labels) == 500
+    assert len(use.labels) == node_use.MOST_ROWS and use.is_merged
+    assert sum(int(label.removesuffix(" nodes")) for label in use.labels) == 5000
+    assert len(use.cells) == node_use.MOST_ROWS * node_use.MOST_BINS

@@ -70,7 +70,7 @@ def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict)
 
 
 @pytest.mark.slow
-def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metric() -> None:
+def test_the_headline_counts_actual_tests_and_keeps_to_the_first_metric_that_differs() -> None:
     names = ("scheduled_pods", "pending_p99", "pending_mean", "makespan", "failed_pods")
     values = {
         "default": ([9] * 8, around(10), around(7), around(5), [0] * 8),
@@ -80,7 +80,7 @@ def test_the_headline_counts_actual_tests_and_prefers_a_significant_default_metr
     row = comparison.row("other", "demo", "pending_mean")
     assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
     assert summary.finding(replace(comparison, declared=True)) == Mentions("p99", "3 metrics")
-    assert answer_column(replace(comparison, declared=False)).metric == "pending_mean"
+    assert answer_column(replace(comparison, declared=False)).metric == "pending_p99"
 
 
 @pytest.mark.slow
@@ -260,7 +260,7 @@ def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
 @pytest.mark.slow
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
     """best-fit schedules about 1% more pods on four seeds: too few to say so."""
-    text = summary.finding(compare(found.results.of_seeds(found.seeds[:5])))
+    text = summary.finding(compare(found.results.of_seeds(found.seeds[:5]), primary=["scheduled_pods"]))
     assert text == Mentions("best-fit is ahead", "more scheduled pods than default", "too few replicates")
     assert "397" in text
     assert HEDGES.search(text) and "does best" not in text

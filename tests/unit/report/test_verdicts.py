@@ -195,7 +195,13 @@ def test_causes_and_bounds_of_three_jobs():
     assert parts[list(expected)].to_dict() == pytest.approx(expected)
     assert "33% of all, make 101% of the gain" in cause(comparison, workload)
     assert "10 to 60 minutes (33%) lose 10.0 s" in cause(comparison, workload)
-    assert bounds_of(comparison, workload) == {"job_completion_mean": 370, "makespan": 1110, "nodes_used": 1}
+    assert bounds_of(comparison, workload) == {
+        "job_completion_mean": 370,
+        "makespan": 1110,
+        "nodes_used": 1,
+        "nodes_in_use_mean": 1,
+        "nodes_in_use_max": 1,
+    }
     assert gap_closed(comparison, "sjf", workload, "job_completion_mean", 370) == pytest.approx(990 / 1197)
 
 
