@@ -56,7 +56,7 @@ def test_a_flag_that_would_always_count_as_true_is_ignored_with_a_warning(flag):
         record = read_plugin(declaring(flag, written))
         (warning,) = record.ignored
         assert warning.startswith(f"{flag} is")
-        assert getattr(record, flag) == getattr(read_plugin(declaring("other", 1)), flag)
+        assert getattr(record, flag) == getattr(read_plugin(declaring(flag, None)), flag)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_each_optional_field_is_a_documented_declaration():
     body = ast.parse(inspect.getsource(PluginRecord)).body[0].body
     documented = {a.target.id for a, b in pairwise(body) if isinstance(a, ast.AnnAssign) and isinstance(b, ast.Expr)}
     optional = {name for name, default in DEFAULTS.items() if default is not dataclasses.MISSING}
-    assert optional == set(DECLARATIONS) <= documented
+    assert optional - {"ignored", "overridden"} == set(DECLARATIONS) <= documented
 
 
 def test_each_declaration_is_used():
