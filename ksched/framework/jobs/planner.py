@@ -295,7 +295,10 @@ def _apply_sizes(plan: JobPlan, jobs: JobTable, sizes: Any) -> None:
     """Plan the size that a policy returned for each job. True stands for the submitted size."""
     if not isinstance(sizes, np.ndarray) or sizes.shape != (len(jobs),) or sizes.dtype.kind not in "biu":
         expected = f"None, bool[{len(jobs)}] or int[{len(jobs)}]"
-        raise wrong_answer(plan.policy, "plan_jobs", sizes, expected, "return nothing, or a size for each job")
+        error = wrong_answer(plan.policy, "plan_jobs", sizes, expected, "return nothing, or a size for each job")
+        if isinstance(sizes, list):  # as an array, the rows that fill returns would be taken for sizes
+            error.hint = "remove the return: plan.fill has already started its jobs; sizes must be a NumPy array"
+        raise error
     sizes = np.where(sizes, jobs.pods, 0) if sizes.dtype.kind == "b" else sizes.copy()
     is_held = (plan.size_limits < jobs.max_size) | (plan.size_limits < jobs.min_size)
     rows = np.flatnonzero((sizes != plan.sizes) & ~(is_held & (sizes > plan.size_limits)))
