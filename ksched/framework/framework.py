@@ -16,6 +16,7 @@ import numpy as np
 
 from ksched.framework.batch_plan import BatchPlan
 from ksched.framework.binding_cycle import BindingCycle, PluginsBySpec, failure
+from ksched.framework.claimed_gpus import show_claimed_gpus
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
@@ -90,6 +91,8 @@ class Framework(BindingCycle):
             read_again(plugin)
         if profile.features.extended_resources_from_devices and table.served is None:
             table.served = ServedResources(table, self.objects)
+        if table.claims is None:
+            show_claimed_gpus(table, self.objects)
         self.nominator = nominator if nominator is not None else Nominator(table)
         self.order = order if order is not None else NodeOrder(table)
         """The node search order and the start of the next search."""
@@ -162,7 +165,16 @@ class Framework(BindingCycle):
         """
         if self.table.served is not None:
             self.table.served.refresh()
+        if self.objects.kinds_seen:
+            self._show_claims(pod)
         return Cycle(self.table, pod, now, self.seed, attempt, incarnation, self.objects, self.pods)
+
+    def _show_claims(self, pod: PodView) -> None:
+        claims = self.table.claims
+        assert claims is not None
+        claims.refresh()
+        if pod.info.spec.resource_claims:
+            claims.show(pod)
 
     def schedule(self, pod: PodView, cycle: Cycle | None = None, *, top: int = 0) -> Decision:
         """Select a node for a pod. The table does not change: ``table.add_pod`` puts the pod there.
@@ -502,6 +514,8 @@ class Framework(BindingCycle):
 
     def pre_enqueue(self, pod: PodView) -> Status | None:
         """Run PreEnqueue; return the first failure, or None if the pod may be queued."""
+        if self.objects.kinds_seen:
+            self._show_claims(pod)
         plugins = self._enqueuing.get(pod.info)
         if plugins is None:
             plugins = self._enqueuing[pod.info] = self.plugins_for("preEnqueue", pod)

@@ -18,6 +18,7 @@ from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.pod_columns import PodColumns
 from ksched.tables.pod_store import ListedPods, PlacedPods
+from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
 
@@ -203,6 +204,8 @@ class OtherPodsView:
         self.before_listing: Callable[[], object] = lambda: None
         """Completes the queue, if pods may have bypassed it."""
         self._listed = ListedPods()
+        self.unshown_queue: str | None = None
+        """The warning for a plugin that reads the queue, if that is another scheduler's."""
         self._queued = QueuedPods((), 0)
         self._entries: list[QueuedPod] = []
         self._queue_version: tuple[Hashable, int] | None = None
@@ -212,6 +215,8 @@ class OtherPodsView:
 
     def queued(self, now: int, placing: str) -> QueuedPods:
         """Return the pods that wait, without the one of uid ``placing``."""
+        if self.unshown_queue is not None:
+            note("unshown", self.unshown_queue)
         if self.queue is None:
             return self._queued
         self.before_listing()

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from typing import cast
+from functools import lru_cache
+from typing import NamedTuple, cast
 
 import numpy as np
 
-from ksched.objects import GpuRequest, Node, node_devices
+from ksched.objects import GpuRequest, Node, NodeDevices, node_devices
+from ksched.objects.gpu import GPU_RESOURCES
+from ksched.objects.gpu_drivers import suggests_gpus
 from ksched.tables.arrays import Int32Array, Int64Array, IntArray, RowViews, delete_row, grown, readonly
 from ksched.tables.column import Column
 from ksched.tables.memo import Memo
@@ -79,6 +82,13 @@ def device_state(model: str, free: Iterable[int]) -> DeviceState:
     return found
 
 
+class ClaimableGpus(NamedTuple):
+    """The GPUs that a driver offers on a node, and the milli of each that claims leave ``free``."""
+
+    devices: NodeDevices
+    free: tuple[int, ...]
+
+
 class DeviceColumns(Column):
     """``free`` int64[slots, capacity] milli per device, ``count``, ``memory`` (bytes per device) and model ids.
 
@@ -100,6 +110,12 @@ class DeviceColumns(Column):
         self.memory: Int64Array = np.zeros(capacity, dtype=np.int64)
         self.models: Interner[str] = Interner([""])
         self.model_ids: Int32Array = np.zeros(capacity, dtype=np.int32)
+        self.claimable: dict[str, ClaimableGpus] = {}
+        """By node name. They are shown unless the node has GPUs as a resource."""
+        self.claimable_rows: dict[int, ClaimableGpus] = {}
+        """The rows that show them. Pods hold nothing there."""
+        self.unshown: dict[str, None] = {}
+        """Warnings about GPUs that the columns leave out, for the plugins that read them."""
 
     def _set_free(self, array: Int64Array) -> None:
         self._free = array
@@ -128,6 +144,12 @@ class DeviceColumns(Column):
     def set_node(self, row: int, node: Node, before: Node | None) -> None:
         """Read a row's devices from its Node. If their number changed, all become free."""
         devices = node_devices(node)
+        was_claimable = self.claimable_rows.pop(row, None) is not None
+        if not devices.count and node.name in self.claimable:
+            self.claimable_rows[row] = self.claimable[node.name]
+            devices = self.claimable[node.name].devices
+        for resource in _other_gpu_resources(tuple(node.status.allocatable)):
+            self.unshown[f"nodes.devices and pod.gpu leave out the resource {resource}"] = None
         count = devices.count
         if count > self._free.shape[0]:
             extra = np.full((count - self._free.shape[0], self._free.shape[1]), NO_DEVICE, dtype=np.int64)
@@ -139,17 +161,24 @@ class DeviceColumns(Column):
         self.memory[row] = devices.memory_b or 0
         self.model_ids[row] = self.models.id(devices.model or "")
         self._states.pop(row, None)
-        if changed:
+        if changed or was_claimable or row in self.claimable_rows:
             self.reset(row)
 
     def reset(self, row: int) -> None:
-        """Free all devices of ``row``."""
+        """Free all devices of ``row``, except for what claims hold."""
         count = self.count.item(row)
         self._free[:count, row] = WHOLE
         self._free[count:, row] = NO_DEVICE
         self._holders[:, row] = 0
         self._unsummarized[row] = self._lists[row] = [WHOLE] * count
         self._states.pop(row, None)
+        if row in self.claimable_rows:
+            free = self.claimable_rows[row].free
+            self._free[:count, row] = free
+            self._lists[row][:] = free
+            # Each device in use counts as one holder.
+            self._holders[1, row] = free.count(0)
+            self._holders[0, row] = count - free.count(0) - free.count(WHOLE)
 
     def tracks(self, info: SpecInfo) -> bool:
         return info.gpu is not None
@@ -159,7 +188,7 @@ class DeviceColumns(Column):
 
     def hold(self, row: int, request: GpuRequest | None, devices: tuple[int, ...], sign: int) -> None:
         """Allocate (sign +1) or release (-1) a pod's share of ``devices`` on ``row``."""
-        if request is None or not devices:
+        if request is None or not devices or row in self.claimable_rows:
             return
         free, milli = self._lists.get(row) or self._list(row), request.milli
         if len(devices) == 1 and (device := devices[0]) < len(free):
@@ -236,3 +265,15 @@ class DeviceColumns(Column):
             delete_row(array, row, count)
         self._lists.clear()
         self._states.clear()
+        kept = [(other, gpus) for other, gpus in self.claimable_rows.items() if other != row]
+        self.claimable_rows = {other - (other > row): gpus for other, gpus in kept}
+
+
+@lru_cache(maxsize=256)
+def _other_gpu_resources(resources: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the resources that seem to count GPUs or their parts, and that ksched does not read."""
+    others = tuple(name for name in resources if suggests_gpus(name) and name not in GPU_RESOURCES)
+    if set(resources).isdisjoint(GPU_RESOURCES):
+        return others
+    # Beside a known resource, most describe the same GPUs. NVIDIA's MIG instances and shared GPUs are further ones.
+    return tuple(name for name in others if name.startswith("nvidia.com/mig-") or name.endswith(".shared"))

@@ -24,8 +24,20 @@ from ksched.objects.wellknown import (
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
 
-Kind = Literal["resource", "limit", "label", "annotation", "pod label", "pod annotation", "column", "usage", "estimate"]
-"""A plain label or annotation is a node's."""
+Kind = Literal[
+    "resource",
+    "limit",
+    "label",
+    "annotation",
+    "pod label",
+    "pod annotation",
+    "column",
+    "usage",
+    "estimate",
+    "unshown",
+    "field",
+]
+"""A plain label or annotation is a node's. A field is one that imports drop. An "unshown" name is a warning."""
 
 COLUMN_KEYS = {
     "user": USER_LABEL,
@@ -80,6 +92,8 @@ class KnownNames:
 
     def has(self, kind: Kind, name: str) -> bool:
         """Return whether any node or pod has a name."""
+        if kind == "field":
+            return not self.is_imported
         if kind == "column":
             wanted = _OWNERS if name == "owner" else (name,)
             return any(column in wanted for column in self._columns())
@@ -93,6 +107,14 @@ class KnownNames:
 
     def describe_missing(self, kind: Kind, name: str) -> str:
         """Say that a name is missing, and what there is instead."""
+        if kind == "unshown":
+            return name
+        if kind == "field" and name.endswith("annotations"):
+            return (
+                f"{name} is incomplete: snapshot, record and traces import remove most unless given --keep-annotation"
+            )
+        if kind == "field":
+            return f"{name} is not that of the cluster: an import drops it"
         if kind == "usage":
             reason = "there is no metrics server, which a replay gets from the key usage"
             if self._has_metrics:

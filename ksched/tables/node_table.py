@@ -27,7 +27,7 @@ from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
 from ksched.tables.changes import ChangeLog, Rows
 from ksched.tables.column import Column
-from ksched.tables.devices import DeviceColumns
+from ksched.tables.devices import ClaimableGpus, DeviceColumns
 from ksched.tables.fork import Fork
 from ksched.tables.memo import Memo
 from ksched.tables.node_columns import (
@@ -106,6 +106,19 @@ class Served(Protocol):
         """Return the total and allocated numbers of devices that back a resource, int64[2, n]."""
 
 
+class Claims(Protocol):
+    """The GPUs that drivers offer through claims."""
+
+    def refresh(self) -> bool:
+        """Synchronize the table with drivers and claims, and return whether it may have changed."""
+
+    def awaits_claims(self, pod: PodView) -> bool:
+        """Return whether the GPUs of a pod are unknown, because a claim from a template does not exist yet."""
+
+    def show(self, pod: PodView, *, is_placed: bool = False) -> None:
+        """Set ``pod.gpu`` from the claims of a pod that has some."""
+
+
 class Metrics(Protocol):
     """Node usage from a metrics server, by node name, float64[n]; NaN where unknown."""
 
@@ -154,6 +167,8 @@ class NodeTable:
         self.namespaces = Namespaces()
         self.served: Served | None = None
         """None: devices serve none, as before v1.36."""
+        self.claims: Claims | None = None
+        """None until a framework uses the table."""
         self.metrics: Metrics | None = None
         """None: the cluster has no metrics server."""
         self._capacity = capacity
@@ -295,14 +310,29 @@ class NodeTable:
         if _columns_equal(node, before):
             return row
         devices_before = self.devices.count[row]
+        was_claimable = row in self.devices.claimable_rows
         self._set_node(row, node, before)
         if node.status.images != before.status.images:
             # An image's score on every node depends on how many nodes have it.
             self.logs[IMAGES].touch_all()
-        if self.devices.count[row] != devices_before:
+        if self.devices.count[row] != devices_before or was_claimable:
             self._reassign_devices(row, node)
         self.logs[NODE].touch(row)
         return row
+
+    def set_claimable_gpus(self, name: str, gpus: ClaimableGpus | None) -> None:
+        """Set the GPUs that a driver offers on a node, which need not be in the table yet."""
+        devices = self.devices
+        before = devices.claimable.pop(name, None)
+        if gpus is not None:
+            devices.claimable[name] = gpus
+        row = self.index.get(name)
+        if row is None or gpus == before:
+            return
+        devices.set_node(row, self.nodes[row], None)
+        self._usage.touch(row)
+        if gpus is None or before is None or gpus.devices != before.devices:
+            self.logs[NODE].touch(row)
 
     def remove_node(self, name: str) -> None:
         """Drop a row; rows behind it move up by one. Pods on it are kept aside until they are removed."""
@@ -334,7 +364,7 @@ class NodeTable:
 
     def _with_devices(self, row: int, uid: str, placed: PlacedPod) -> PlacedPod:
         """Give devices to a pod that was added before its node was known."""
-        if placed.devices or placed.pod.gpu is None:
+        if placed.devices or placed.pod.gpu is None or row in self.devices.claimable_rows:
             return placed
         chosen = PlacedPod(placed.pod, self.devices.fullest_fitting(row, placed.pod.gpu))
         self._pods[self._node_of[uid]][uid] = chosen
@@ -366,6 +396,8 @@ class NodeTable:
         row = self.index.get(node_name)
         if not pod.is_current:
             pod.count_as_reported()
+            if pod.info.spec.resource_claims and self.claims is not None:
+                self.claims.show(pod, is_placed=True)
         if devices is None:
             devices = () if pod.gpu is None else self._devices_of(pod, pod.gpu, row)
         placed = _new_tuple(PlacedPod, (pod, devices))
@@ -385,6 +417,8 @@ class NodeTable:
                 self._usage.touch(row)
 
     def _devices_of(self, pod: PodView, request: GpuRequest, row: int | None) -> tuple[int, ...]:
+        if row in self.devices.claimable_rows:
+            return ()
         named = pod.device_indices if GPU_INDEX_ANNOTATION in pod.plain_annotations else ()
         return named if named or row is None else self.devices.fullest_fitting(row, request)
 

@@ -480,6 +480,8 @@ class NodeView:
     @property
     def devices(self) -> DeviceView:
         """The GPU devices of the nodes."""
+        for text in self._table.devices.unshown:
+            note("unshown", text)
         return DeviceView(self)
 
 

@@ -49,6 +49,7 @@ from ksched.objects.wellknown import (
     WORKLOAD_ANNOTATION,
 )
 from ksched.tables import unknown_names
+from ksched.tables.memo import Memo
 from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
@@ -90,6 +91,8 @@ class SpecInfo:
     scheduler_name: str
     volumes: tuple[Volume, ...]
     """Claims and disks, excluding node-local volumes (emptyDir, configMap, ...)."""
+    has_claimed_gpus: bool = False
+    """Whether ``gpu`` comes from ResourceClaims, and so not from the spec alone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -325,6 +328,7 @@ class PodView:
         view = PodView(self.pod)
         view.pod = pod
         view.info = self.info
+        view.gpu = self.gpu
         return view
 
     def assume(self, node_name: str) -> None:
@@ -355,6 +359,17 @@ class PodView:
         if self._assumption is not None and self.is_assumed:
             return self._assumption.pending
         return self.pod
+
+    def show_claimed_gpus(self, gpu: GpuRequest | None) -> None:
+        """Set ``gpu`` to what the pod's claims are for; internal."""
+        if gpu == self.gpu:
+            return
+        # Results are cached by the identity of ``info``, so equal pods keep sharing one.
+        info = _with_claims.get((self.info, gpu))
+        if info is None:
+            info = _with_claims[self.info, gpu] = replace(self.info, gpu=gpu, has_claimed_gpus=gpu is not None)
+        self.info = info
+        self.gpu = gpu
 
     def on_node(self, node_name: str) -> PodView:
         """Return the pod as it is on a node that it may not be bound to yet (upstream: the assumed pod); internal."""
@@ -481,6 +496,7 @@ class EndedPod(PodView):
 
 _specs: IdentityCache[PodSpec, SpecInfo] = IdentityCache(_SPEC_CACHE_SIZE)
 _limits: IdentityCache[PodSpec, dict[str, int]] = IdentityCache(_SPEC_CACHE_SIZE)
+_with_claims: Memo[tuple[SpecInfo, GpuRequest | None], SpecInfo] = Memo()
 _assumed: IdentityCache[Pod, PodView] = IdentityCache()
 _unbound: IdentityCache[tuple[Container, ...], SpecInfo] = IdentityCache()
 """The latest compiled spec without a node, by its containers, which its bound copies share."""

@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 from ksched.common.plugin_warnings import about_plugin
-from ksched.objects import Node
+from ksched.objects import Node, ObjectMeta
+from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
+from ksched.objects.machinery.base import KubeModel
 from ksched.objects.resources import CPU, MEMORY
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.known_names import Kind, KnownNames
@@ -32,6 +34,7 @@ _VIEWS = (
     "ksched.framework.jobs.table",
     "ksched.framework.jobs.completed",
     "ksched.framework.cycle",
+    "ksched.framework.queue_view",
     "collections.abc",
 )
 """The modules between a plugin and :func:`note`."""
@@ -40,6 +43,18 @@ _SHIPPED = (_CORE, "ksched_plugins.")
 _KUBERNETES = "ksched_plugins.kubernetes."
 """Its plugins read the labels that pods and volumes name, and those Kubernetes spreads pods over by default; and CPU
 and memory, whether a trace provides them or not."""
+_ANNOTATIONS = {"annotation": "node.metadata.annotations", "pod annotation": "pod.annotations"}
+_DROPPED_FIELDS = {
+    name: f"node.{part}.{name}"
+    for part, names in {
+        "metadata": ("creation_timestamp", "owner_references"),
+        "spec": ("pod_cidr", "pod_cidrs", "provider_id"),
+        "status": ("addresses", "capacity", "conditions", "volumes_attached", "volumes_in_use", "runtime_handlers"),
+        "status.node_info": NodeSystemInfo.model_fields.keys() - {"kubelet_version"},
+    }.items()
+    for name in names
+}
+"""The path of each field of a node that an import drops."""
 
 
 class UnknownName(NamedTuple):
@@ -53,7 +68,8 @@ class UnknownName(NamedTuple):
     def sentence(self, table: NodeTable | KnownNames) -> str:
         """Return the warning for the plugin's author, given the input's nodes or all of its names."""
         known = table if isinstance(table, KnownNames) else KnownNames(table)
-        return f"{known.describe_missing(self.kind, self.name)} ({self.place})"
+        text = known.describe_missing(self.kind, self.name)
+        return f"{text} ({self.place})" if self.place else text
 
 
 class UnknownNames(dict[tuple[Kind, str], UnknownName]):
@@ -66,6 +82,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
 
     def __init__(self, plugins: Iterable[str] = (), *, has_user_code: bool = True) -> None:
         super().__init__()
+        self.has_user_code = has_user_code
         self.maps_left = WATCHED_MAPS if has_user_code else 0
         self.seen: defaultdict[Kind, set[str]] = defaultdict(set)
         """The names that plugins were shown. They include those that controllers and admission add to the input."""
@@ -93,6 +110,11 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         place = f"{_function(frame)}, {Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
         self[kind, name] = UnknownName(kind, name, place)
         self._unreported.append((self[kind, name], plugin))
+
+    def add_without_place(self, kind: Kind, name: str) -> None:
+        """Record a name whose reads cannot be observed."""
+        self[kind, name] = UnknownName(kind, name, "")
+        self._unreported.append((self[kind, name], None))
 
     def _calling_plugin(self, frame: FrameType | None) -> str | None:
         while frame is not None:
@@ -144,7 +166,15 @@ def note(kind: Kind, name: str) -> None:
     frame = _reader()
     if (kind == "label" or name in (CPU, MEMORY)) and _module(frame).startswith(_KUBERNETES):
         return
+    if kind == "unshown" and _module(frame).startswith(_CORE):
+        return
     _noted.add(kind, name, frame)
+
+
+def note_unshown_request(text: str) -> None:
+    """Record that ``pod.gpu`` is incomplete. It is a plain attribute, so any code of a user counts as its reader."""
+    if _noted is not None and _noted.has_user_code and ("unshown", text) not in _noted:
+        _noted.add_without_place("unshown", text)
 
 
 def note_optional(kind: Kind, name: str) -> None:
@@ -193,8 +223,79 @@ class _WatchedMap(dict[str, str]):
     def get(self, key: str, default: Any = None, /) -> Any:
         return self[key] if key in self else default  # noqa: SIM401
 
+    def __iter__(self) -> Iterator[str]:
+        self._note_listing()
+        return dict.__iter__(self)
+
+    def __bool__(self) -> bool:
+        if not len(self):  # as in `annotations or {}`, after which no key is looked up here
+            self._note_listing()
+        return len(self) > 0
+
+    def keys(self) -> Any:
+        self._note_listing()
+        return dict.keys(self)
+
+    def values(self) -> Any:
+        self._note_listing()
+        return dict.values(self)
+
+    def items(self) -> Any:
+        self._note_listing()
+        return dict.items(self)
+
+    def _note_listing(self) -> None:
+        if self.kind in _ANNOTATIONS:
+            note_optional("field", _ANNOTATIONS[self.kind])
+
     def __reduce__(self) -> tuple[Any, ...]:
-        return dict, (dict(self),)
+        return dict, (list(dict.items(self)),)
+
+
+class _WatchedFields:
+    """A part of a node that notes reads of the fields that imports drop."""
+
+    __slots__ = ()
+
+    def __getattribute__(self, name: str) -> Any:
+        if name in _DROPPED_FIELDS:
+            note_optional("field", _DROPPED_FIELDS[name])
+        return object.__getattribute__(self, name)
+
+
+class _WatchedMetadata(_WatchedFields, ObjectMeta):
+    pass
+
+
+class _WatchedSpec(_WatchedFields, NodeSpec):
+    pass
+
+
+class _WatchedStatus(_WatchedFields, NodeStatus):
+    pass
+
+
+class _WatchedSystemInfo(_WatchedFields, NodeSystemInfo):
+    pass
+
+
+def _watched_part(cls: type[KubeModel], part: KubeModel, **fields: Any) -> Any:
+    copy = part.replaced(**fields)
+    object.__setattr__(copy, "__class__", cls)
+    return copy
+
+
+def _watched_node(node: Node) -> Node:
+    labels = _watched_copy("label", node.metadata.labels)
+    annotations = _watched_copy("annotation", node.metadata.annotations)
+    info = node.status.node_info
+    if info is not None:
+        info = _watched_part(_WatchedSystemInfo, info)
+    return node.replaced(
+        metadata=_watched_part(_WatchedMetadata, node.metadata, labels=labels, annotations=annotations),
+        spec=_watched_part(_WatchedSpec, node.spec),
+        status=_watched_part(_WatchedStatus, node.status, node_info=info),
+    )
 
 
 def watched(kind: Kind, values: Mapping[str, str]) -> Mapping[str, str]:
@@ -213,11 +314,7 @@ def watched_nodes(nodes: list[Node]) -> list[Node]:
     copies = _noted.node_copies
     for node in nodes:
         if node.name not in copies or copies[node.name][0] is not node:
-            metadata = node.metadata.replaced(
-                labels=_watched_copy("label", node.metadata.labels),
-                annotations=_watched_copy("annotation", node.metadata.annotations),
-            )
-            copies[node.name] = (node, node.replaced(metadata=metadata))
+            copies[node.name] = (node, _watched_node(node))
     return [copies[node.name][1] for node in nodes]
 
 

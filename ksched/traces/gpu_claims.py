@@ -15,10 +15,9 @@ from zlib import crc32
 from ksched.objects import KubeObject, Node, NodeDevices
 from ksched.objects.apis.devices import DeviceClass, ResourceClaimTemplate, ResourceSlice
 from ksched.objects.gpu import CLAIMABLE_GPUS_LABEL, CLAIMED_GPU_MILLI, GPU_RESOURCES, MILLI_PER_GPU, node_devices
+from ksched.objects.gpu_drivers import OWN_GPU_DRIVER as DRIVER
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 
-DRIVER = "gpu.ksched.dev"
-"""The name of the driver and of its device class."""
 GPU_CLAIM = "gpu"
 """The name of the claim within a pod."""
 _MILLI = "milli"

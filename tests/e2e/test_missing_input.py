@@ -239,3 +239,26 @@ def test_the_limits_of_a_dump_reach_a_cached_plugin(full_model):
     nodes = result.table("pods")["node"].dropna()
     assert len(nodes) == nodes.nunique() == 3
     assert "no pod has a limit" not in str(result)
+
+
+@pytest.mark.parametrize(
+    ("read", "warning"),
+    [
+        (f"nodes.annotation({MOST!r})", f'no node has an annotation "{MOST}"'),
+        (f"[node.metadata.annotations.get({MOST!r}) for node in nodes.objects]", f'no node has an annotation "{MOST}"'),
+        ("[list(node.metadata.annotations.items()) for node in nodes.objects]", "annotations is incomplete"),
+        ("[node.metadata.annotations or {} for node in nodes.objects]", "annotations is incomplete"),
+        ("[node.spec.provider_id for node in nodes.objects]", "node.spec.provider_id is not that of the cluster"),
+        ("[node.status.conditions for node in nodes.objects]", "node.status.conditions is not that of the cluster"),
+        ("[node.metadata.labels for node in nodes.objects]", None),
+    ],
+)
+@pytest.mark.parametrize("command", ["capacity", "capacity --drain", "compare --no-figures"])
+@pytest.mark.parametrize("node_local", [False, True])
+@pytest.mark.sample(6)
+def test_what_an_import_drops_from_nodes_is_warned_of_when_it_is_read(cli, command, read, warning, node_local):
+    lines = ["class Reads:", "name = 'Reads'", f"node_local = {node_local}", "def filter(self, cycle, pod, nodes):"]
+    Path("reads.py").write_text("\n    ".join([*lines, f"    {read}\n"]))
+    write_dump(manifests({MOST: "1"}))
+    output = output_of(cli, *command.split(), "dump.json", "--policy", "reads.py", "-j", "1")
+    assert "reads.py:5" not in output if warning is None else warning in output

@@ -26,6 +26,7 @@ from ksched.framework.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName, PodGroups
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import Node, Pod, pod_requests
+from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.wellknown import FINISHED, GANG
 from ksched.tables import EndedPod, PodView
 from ksched.tables.affinity_terms import terms_of
@@ -182,6 +183,16 @@ class EventHandlers:
     def node_deleted(self, node: Node) -> None:
         self._cache.remove_node(node.metadata.name or "")
         self._capacity_changed()
+
+    def object_changed(self, event: ClusterEvent, old: object, new: object) -> None:
+        """Follow a change of an object that is neither a node nor a pod."""
+        if self._jobs is not None:
+            claims = self._cache.table.claims
+            if claims is not None and claims.refresh():
+                self._jobs.replan()
+            if old is None and isinstance(new, ResourceClaim):
+                self._jobs.claim_added(new)
+        self.moved(event, old, new)
 
     def pod_added(self, pod: Pod) -> None:
         if tracked_gang(pod):

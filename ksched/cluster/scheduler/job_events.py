@@ -12,6 +12,7 @@ from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import ADMITTED, RUNNING, STALLED
 from ksched.framework.jobs.store import Job
 from ksched.objects import Pod
+from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.scaling import WORKER_OF
 from ksched.tables import PodView
 
@@ -38,12 +39,17 @@ class JobEvents:
         self._reports = reports
         self.offered: set[int] = set()
         """The ids of the jobs that PostFilter plugins have seen since a pod last ended."""
+        self._without_claims: dict[str, PodView] = {}
+        """By uid, the pending pods that join a job once their claims show how many GPUs they need."""
 
     def add(self, pod: PodView, *others: PodView) -> bool:
         """Take charge of new pods of one spec, unless they have scheduling gates or a profile without job policies."""
         spec = pod.info.spec
         if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
             return False
+        if spec.resource_claims and not self._show_claims(pod):
+            self._without_claims[pod.uid] = pod
+            return True
         job = None
         operator = self._workers.operator
         if operator is not None and (owner := pod.plain_annotations.get(WORKER_OF)) is not None:
@@ -64,10 +70,25 @@ class JobEvents:
             self._trigger.job_arrived(job, pod.priority)
         return True
 
+    def _show_claims(self, pod: PodView) -> bool:
+        """Give a pod the GPUs of its claims, and return whether they are known."""
+        claims = self._state.cache.table.claims
+        assert claims is not None
+        claims.show(pod, is_placed=bool(pod.node_name))
+        return bool(pod.node_name) or not claims.awaits_claims(pod)
+
+    def claim_added(self, claim: ResourceClaim) -> None:
+        """Take charge of the pod that a claim was created for, if it has waited for that."""
+        owner = claim.metadata.controller
+        if owner is not None and owner.uid in self._without_claims:
+            self.add(self._without_claims.pop(owner.uid))
+
     def update(self, old: Pod, new: Pod) -> bool:
         """Follow a change of a pod, and return whether the pod has to stay out of the scheduling queue."""
         uid = new.metadata.uid or ""
         node = new.spec.node_name
+        if self._without_claims.pop(uid, None) is not None:
+            self.add(PodView(new))
         job = self._store.by_pod.get(uid)
         if job is None:
             if old.spec.scheduling_gates and self._state.queue.find(uid) and self.add(PodView(new)):
@@ -78,6 +99,8 @@ class JobEvents:
             self._trigger.replan()
         elif not node:
             job.pods[uid] = PodView(new)
+            if new.spec.resource_claims:
+                self._show_claims(job.pods[uid])
             self._reports.version += 1
             if old.spec is not new.spec and old.spec != new.spec:
                 self.touch(job)
@@ -108,6 +131,7 @@ class JobEvents:
 
     def remove(self, pods: Sequence[PodView], *, succeeded: bool = False) -> None:
         """Forget a pod that has finished or was deleted, or pods of one spec that are known to have ``succeeded``."""
+        self._without_claims.pop(pods[0].uid, None)
         interrupted = pods[0].is_leaving
         if pods[0].gang is not None:
             only_frees = self._remove_of_job([pod.uid for pod in pods], interrupted, succeeded)

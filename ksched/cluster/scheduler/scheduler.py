@@ -116,7 +116,7 @@ class Scheduler:
         events = self.events
         registered = self.state.registered_events.values()
         awaited = {interest.event.resource for interests in registered for interest in interests}
-        cluster.watch_objects(self.objects, self.cache.table.namespaces, events.moved, awaited)
+        cluster.watch_objects(self.objects, self.cache.table.namespaces, events.object_changed, awaited)
         self.nodes = cluster.watch_nodes(Handlers(events.node_added, events.node_updated, events.node_deleted))
         self.pods = self.state.pods = cluster.watch_pods(pod_handlers(events, self.objects.pod_groups))
         self.loop.pause_while_lost(self.nodes)

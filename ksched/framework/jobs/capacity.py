@@ -14,6 +14,7 @@ from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.wellknown import ONE_PER_NODE_LABEL
 from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched.tables.unknown_names import note_unshown_request
 
 if TYPE_CHECKING:
     from ksched.framework.configure.profile import Profile
@@ -151,7 +152,13 @@ class Capacity:
             group = name.partition("/")[0]
             if amount and self._ignored.isdisjoint((name, group)) and not nodes.served(name):
                 requests[name] = amount
-        if pod.gpu is not None:
+        if pod.gpu is not None and pod.info.has_claimed_gpus:
+            # Claims hold the devices, so a plan counts only their sum.
+            if any(claim.resource_claim_name for claim in pod.spec.resource_claims):
+                note_unshown_request("a job's GPUs leave out a ResourceClaim that it names, since pods may share it")
+            else:
+                requests[CLAIMED_GPUS] = pod.gpu.total_milli
+        elif pod.gpu is not None:
             self.shares_gpus |= pod.gpu.milli < WHOLE
             if pod.requests.keys().isdisjoint(GPU_RESOURCES):
                 requests[CLAIMED_GPUS] = pod.gpu.total_milli
@@ -196,7 +203,8 @@ class Capacity:
             if ONE_PER_NODE_LABEL in pod.plain_labels and "OnePodPerNode" in self._filters:
                 self.apart.add(shape)
             self._kinds.add((constraints, repr(pod.gpu)))
-            self.gpus[shape] = (pod.gpu.milli, pod.gpu.count) if pod.gpu else 0
+            if pod.gpu is not None and not pod.info.has_claimed_gpus:
+                self.gpus[shape] = (pod.gpu.milli, pod.gpu.count)
             self.requests[shape] = [requests.get(name, 0) for name in self.resources]
             self.examples.append(pod)
             self._constraints.append(constraints)

@@ -22,6 +22,7 @@ from ksched.objects.apis.devices import (
     ResourceSlice,
 )
 from ksched.objects.daemons import belongs_to_node
+from ksched.objects.gpu_drivers import suggests_gpus
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked
@@ -158,8 +159,9 @@ class DeviceClaims:
         return list(self._used.values())
 
     def node_details(self) -> Iterator[tuple[str, Json]]:
-        """Yield the name and the ``details`` of each node with devices, if a converted pod has a claim."""
-        if not self._used:
+        """Yield the name and the ``details`` of each node with devices, if a pod has a claim or some are GPUs."""
+        drivers = {driver for driver, _, _ in self._devices}
+        if not self._used and not any(suggests_gpus(driver or "") for driver in drivers):
             return
         claimed = [manifest["spec"] for manifest in self._used.values() if manifest["kind"] != ResourceSlice.KIND]
         words = set(re.findall(r"\w+", " ".join(_expressions(claimed))))

@@ -43,15 +43,16 @@ class GpuShare:
         self._selection = args.device_selection
 
     def signature(self, pod: PodView) -> Hashable:
-        return (pod.gpu.count, pod.gpu.milli) if pod.gpu else None
+        wanted = _unclaimed(pod)
+        return (wanted.count, wanted.milli) if wanted else None
 
     def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
-        """Skip a pod without GPUs."""
-        return None if pod.gpu else Status.skip()
+        """Skip a pod without GPUs, or whose GPUs DynamicResources allocates."""
+        return None if _unclaimed(pod) else Status.skip()
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | None:
         """Reject nodes with too few devices that fit the request; resolvable by preemption."""
-        wanted = pod.gpu
+        wanted = _unclaimed(pod)
         if wanted is None:
             return None
         if wanted.milli < WHOLE:
@@ -73,7 +74,7 @@ class GpuShare:
 
         The framework counts them and writes them into the binding's annotation.
         """
-        wanted = pod.gpu
+        wanted = _unclaimed(pod)
         if wanted is None or cycle.devices is not None:
             return None
         free = cycle.free_devices(node_name)
@@ -86,6 +87,10 @@ class GpuShare:
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
         """Do nothing: Reserve only selects the devices."""
         cycle.devices = None
+
+
+def _unclaimed(pod: PodView) -> GpuRequest | None:
+    return None if pod.info.has_claimed_gpus else pod.gpu
 
 
 def choose_devices(free: Sequence[int], request: GpuRequest, points: Sequence[int]) -> tuple[int, ...] | None:

@@ -35,6 +35,7 @@ from ksched.framework.served_resources import classes_by_resource
 from ksched.objects import Pod
 from ksched.objects.apis.device_selectors import SelectorError
 from ksched.objects.apis.devices import DeviceClass, DeviceRequest, ResourceClaim
+from ksched.objects.gpu_drivers import GPU_DRIVERS, OWN_GPU_DRIVER
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
@@ -294,8 +295,12 @@ class DynamicResources:
             return Status.error("claim allocation not found for node")
         state.reservations = Reservations(pod, state.claims, offer)
         self._allocations.assume(state.reservations.pending, cycle.objects)
-        if pod.gpu is not None and pod.spec.resource_claims and offer is not None:
-            cycle.claimed_devices = tuple(sorted(found.device.index for claim in offer.claims for found in claim))
+        if pod.gpu is not None and offer is not None:
+            devices = [found.device for claim in offer.claims for found in claim]
+            if any(device.id.driver in GPU_DRIVERS for device in devices):
+                cycle.claimed_devices = ()  # the claim names them, and holds them in place of the pod
+            elif indices := [device.index for device in devices if device.id.driver == OWN_GPU_DRIVER]:
+                cycle.claimed_devices = tuple(sorted(indices))
         return None
 
     def unreserve(self, cycle: Cycle, pod: PodView, node_name: str) -> None:
