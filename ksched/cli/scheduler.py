@@ -111,7 +111,8 @@ def extender(
 ) -> None:
     """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
-    Prints the matching kube-scheduler configuration. Of several profiles, the first is used.
+    Prints the matching kube-scheduler configuration. Of several profiles, the first is used. A policy with a hook that
+    an extender cannot call, such as plan_jobs or permit, is refused.
     """
     import yaml
 
@@ -137,4 +138,5 @@ def extender(
         )
         if credentials is None:
             text += "# For a kube-scheduler inside a pod. For any other, pass --scheduler-kubeconfig FILE.\n"
-        asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn))
+        with suppress(asyncio.CancelledError):  # by SIGTERM
+            asyncio.run(serve(kubeconfig, configure, listening, lambda: typer.echo(text, nl=False), warn))

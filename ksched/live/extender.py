@@ -8,7 +8,8 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
@@ -31,12 +32,16 @@ from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.gangs import tracked_gang
 from ksched.framework.plugin_watch import unknown_names_of
 from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
+from ksched.live.extender_choices import Choices
+from ksched.live.extender_hooks import check_hooks, gang_problem
 from ksched.live.parsing import UNUSABLE, Parser
 from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
+from ksched.live.watchdog import Watchdog
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
@@ -46,6 +51,12 @@ from ksched.tables.unknown_names import UnknownNames
 
 MAX_PRIORITY = 10
 _MOMENT_S = 0.05
+_CATCH_UP_S = 1.0
+"""The longest wait for the watches. kube-scheduler gives up on a call after five seconds."""
+_KEEP_ALIVE_S = 120
+"""Longer than the 90 s for which Go keeps an idle connection: it does not repeat a POST on one that is being closed."""
+_POLL_S = 0.002
+_QUIET_S = 0.02
 _NOBODY = ""
 """No pod has this schedulerName: a scheduler of this name follows the cluster and decides nothing."""
 _LEFT_OUT = Status.unschedulable("left out by PreFilter", resolvable=False)
@@ -61,13 +72,67 @@ def sent_nodes(profile: Profile, sent: Iterable[Node]) -> Framework:
     table = node_table(profile.features)
     for node in sent:
         table.add_node(node)
-    return Framework(profile, table)
+    framework = Framework(profile, table)
+    framework.expect(())
+    return framework
 
 
-def _watched_nodes(live: LiveScheduler, sent: Iterable[Node]) -> Framework:
-    if live.current is None:
-        raise KschedError("the extender is listing the cluster")
-    return live.current.frameworks[_NOBODY]
+class WatchedCluster:
+    """The cluster as an extender with a kubeconfig sees it. Its watches are not kube-scheduler's, and may be behind."""
+
+    def __init__(self, live: LiveScheduler, warn: Callable[[str], object]) -> None:
+        self._live = live
+        self._warn = RepeatFilter(warn)
+        self._choices: Choices | None = None
+
+    @property
+    def choices(self) -> Choices:
+        """The choices of the current scheduler; KschedError while it is being built."""
+        scheduler = self._live.current
+        if scheduler is None:
+            raise KschedError("the extender is listing the cluster")
+        if self._choices is None or self._choices.scheduler is not scheduler:
+            self._choices = Choices(scheduler, self._warn)
+        return self._choices
+
+    def framework(self, sent: Iterable[Node]) -> Framework:
+        """Return the framework over the watched nodes, whichever were ``sent``."""
+        return self.choices.framework
+
+    async def catch_up(self, args: _Args) -> None:
+        """Wait briefly until the watches show the pod, its claims and the nodes of a request."""
+        deadline = time.monotonic() + _CATCH_UP_S
+        while not self._shows(args) and time.monotonic() < deadline:
+            await asyncio.sleep(_POLL_S)
+
+    def _shows(self, args: _Args) -> bool:
+        scheduler = self._live.current
+        if scheduler is None:
+            return False
+        metadata = args.pod["metadata"]
+        if not metadata.get("uid"):  # no api-server has it
+            return True
+        pod = scheduler.pods.store.get((metadata.get("namespace"), metadata.get("name")))
+        if pod is None or pod.metadata.uid != metadata["uid"]:
+            return False
+        table = scheduler.cache.table
+        if pod.spec.resource_claims and table.claims is not None and table.claims.awaits_claims(PodView(pod)):
+            return False
+        return all(name in table.index for name in args.names)
+
+    async def has_news(self) -> bool:
+        """Wait until the watches pause, and return whether they have reported a change."""
+        deadline = time.monotonic() + _CATCH_UP_S
+        first = self._version()
+        last = None
+        while last != self._version() and time.monotonic() < deadline:
+            last = self._version()
+            await asyncio.sleep(_QUIET_S)
+        return first != self._version()
+
+    def _version(self) -> object:
+        scheduler = self._live.current
+        return None if scheduler is None else (scheduler, scheduler.state.progress.version)
 
 
 class _Args(NamedTuple):
@@ -103,13 +168,22 @@ class _Call(NamedTuple):
     evaluation: Evaluation
     names: list[str]
     rows: IntArray
+    choices: Choices | None
+    """None unless the watch will show where the pod is bound."""
 
 
 class Extender:
-    """Answers the calls of a kube-scheduler. ``warn`` is called with each error of an object or a plugin."""
+    """Answers the calls of a kube-scheduler. ``warn`` is called with each error of an object or a plugin.
 
-    def __init__(self, nodes: Nodes, warn: Callable[[str], object] = lambda line: None) -> None:
+    With a ``cluster``, ``filter`` already chooses and reserves a node, since only its answer can refuse a pod, and
+    kube-scheduler does not ask for the priority of a single node. ``prioritize`` then returns that choice.
+    """
+
+    def __init__(
+        self, nodes: Nodes, warn: Callable[[str], object] = lambda line: None, cluster: WatchedCluster | None = None
+    ) -> None:
         self._nodes = nodes
+        self._cluster = cluster
         self._warn = RepeatFilter(warn)
         self._parser = Parser(self._warn)
         self._unknown: UnknownNames | None = None
@@ -123,7 +197,7 @@ class Extender:
         """
         given = _Args.of(args)
         try:
-            rejected = self._answer(given, self._rejected) if only in (None, given.scheduler_name) else {}
+            rejected = self._answer(given, self._decide) if only in (None, given.scheduler_name) else {}
             if failure := next((status for status in rejected.values() if not status.rejected), None):
                 raise KschedError(f"{failure.plugin}: {', '.join(failure.reasons)}")
         except Exception as error:
@@ -155,18 +229,68 @@ class Extender:
         priorities = dict.fromkeys(given.names, 0)
         try:
             if only in (None, given.scheduler_name):
-                priorities |= self._answer(given, self._priorities)
+                priorities |= self._chosen(given) or self._answer(given, self._priorities)
         except Exception as error:
             self._warn(describe(error))
         return [{"Host": name, "Score": priority} for name, priority in priorities.items()]
 
+    async def filter_in_step(self, args: Mapping[str, Any], only: str | None = None) -> dict[str, Any]:
+        """Do :meth:`filter` once the watches show what kube-scheduler has seen."""
+        await self._catch_up(args, only)
+        result = self.filter(args, only)
+        is_refused = not (result.get("NodeNames") or (result.get("Nodes") or {}).get("items"))
+        # kube-scheduler may be trying again because of an event that is still on its way here, and only does so once.
+        if is_refused and self._cluster is not None and await self._cluster.has_news():
+            return self.filter(args, only)
+        return result
+
+    async def prioritize_in_step(self, args: Mapping[str, Any], only: str | None = None) -> list[dict[str, Any]]:
+        """Do :meth:`prioritize` once the watches show what kube-scheduler has seen."""
+        await self._catch_up(args, only)
+        return self.prioritize(args, only)
+
+    async def _catch_up(self, args: Mapping[str, Any], only: str | None) -> None:
+        given = _Args.of(args)
+        if self._cluster is not None and only in (None, given.scheduler_name):
+            await self._cluster.catch_up(given)
+
+    def _chosen(self, args: _Args) -> dict[str, int] | None:
+        """Return the priorities that ``filter`` found for these nodes, unless another extender has removed some."""
+        if self._cluster is None:
+            return None
+        priorities = self._cluster.choices.priorities(args.pod["metadata"].get("uid"))
+        return priorities if priorities is not None and priorities.keys() == set(args.names) else None
+
     def _priorities(self, call: _Call) -> dict[str, int]:
+        if call.choices is not None:
+            self._decide(call)
+            return call.choices.priorities(call.evaluation.pod.uid) or {}
         call.evaluation.pre_filter()
-        if not len(call.rows):
-            return {}
-        scored = call.evaluation.score(Filtered.of(call.rows, np.full(len(call.rows), PASSES, dtype=np.int32)))
-        names = [call.framework.table.node_names[row] for row in scored.rows.tolist()]
-        return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
+        return _scores(call, call.rows) if len(call.rows) else {}
+
+    def _decide(self, call: _Call) -> dict[str, Status]:
+        """Filter the nodes, reserve the best, and return the rejection reasons by node name."""
+        rejected = self._rejected(call)
+        has_error = any(not status.rejected for status in rejected.values())
+        feasible = [name for name in call.names if name not in rejected]
+        if call.choices is None or has_error or not feasible:
+            return rejected
+        pod = call.evaluation.pod
+        cycle = call.evaluation.cycle
+        index = call.framework.table.index
+        try:
+            priorities = _scores(call, np.array(sorted(index[name] for name in feasible), dtype=np.intp))
+        except Exception as error:
+            self._warn(describe(error))
+            call.choices.choose(pod, cycle, dict.fromkeys(feasible, 0), None)
+            return rejected
+
+        # kube-scheduler would break a tie at random, and the reservation would be on another node.
+        tied = [name for name, priority in priorities.items() if priority == MAX_PRIORITY]
+        node = tied[cycle.tie_break() % len(tied)]
+        priorities |= {name: MAX_PRIORITY - 1 for name in tied if name != node}
+        refusal = call.choices.choose(pod, cycle, priorities, node)
+        return rejected if refusal is None else dict.fromkeys(call.names, refusal)
 
     def _answer(self, args: _Args, evaluate: Callable[[_Call], _Answer]) -> _Answer:
         """Evaluate a request, and warn of what the plugins read and the cluster lacks."""
@@ -179,9 +303,12 @@ class Extender:
         view = PodView(pod)
         if self._unknown is None:
             self._unknown = unknown_names_of([framework.profile])
+        choices = None if self._cluster is None else self._cluster.choices
         with self._unknown:
-            evaluation = framework.evaluation(view, framework.new_cycle(view))
-            answer = evaluate(_Call(framework, evaluation, args.names, rows))
+            cycle = framework.new_cycle(view) if choices is None else choices.new_cycle(view)
+            if choices is not None and not choices.is_pending(view):
+                choices = None
+            answer = evaluate(_Call(framework, framework.evaluation(view, cycle), args.names, rows, choices))
         running = (placed.pod.pod for _, placed in framework.table.pods())
         for text in self._unknown.warnings(lambda: KnownNames(framework.table, [pod, *running])):
             self._warn(text)
@@ -189,6 +316,13 @@ class Extender:
 
     def _rejected(self, call: _Call) -> dict[str, Status]:
         """Return the rejection reasons by node name."""
+        pod = call.evaluation.pod
+        if tracked_gang(pod.pod) and (problem := gang_problem(call.framework.profile)):
+            raise KschedError(problem)
+        # A live scheduler's framework would keep an exception for an attempt that never comes.
+        gate = Framework.pre_enqueue(call.framework, pod)
+        if gate is not None:
+            return dict.fromkeys(call.names, gate)
         outcome, table = call.evaluation.pre_filter(), call.framework.table
         if outcome.status is not None:
             return dict.fromkeys(call.names, outcome.status)
@@ -203,6 +337,13 @@ class Extender:
                 elif verdict != PASSES:
                     rejected[name] = call.framework.verdicts[verdict].status
         return rejected
+
+
+def _scores(call: _Call, rows: IntArray) -> dict[str, int]:
+    """Return the priorities of some feasible nodes, in the order of the table."""
+    scored = call.evaluation.score(Filtered.of(rows, np.full(len(rows), PASSES, dtype=np.int32)))
+    names = [call.framework.table.node_names[row] for row in scored.rows.tolist()]
+    return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
 
 
 def ranked(totals: Int64Array) -> Int64Array:
@@ -228,17 +369,18 @@ def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None
     if url.startswith("http"):
         url = f"{url}/profiles/{quote(name)}"
     extender: dict[str, Any] = {"urlPrefix": url, "nodeCacheCapable": by_name, "ignorable": True}
-    if profile.points["filter"]:
-        extender["filterVerb"] = "filter"
-    if profile.points["score"]:
+    # kube-scheduler would otherwise stop at its first feasible nodes, of which the policy may reject all.
+    own: dict[str, Any] = {"schedulerName": name, "percentageOfNodesToScore": 100}
+    extender["filterVerb"] = "filter"
+    if profile.points["score"] or by_name:
         extender |= {"prioritizeVerb": "prioritize", "weight": 1}
-    own_scores = {"plugins": {"score": {"disabled": [{"name": "*"}]}}} if profile.points["score"] else {}
+        own["plugins"] = {"score": {"disabled": [{"name": "*"}]}}
     ordinary = [] if name == DEFAULT_SCHEDULER else [{"schedulerName": DEFAULT_SCHEDULER}]
     return {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
         **({} if kubeconfig is None else {"clientConnection": {"kubeconfig": str(kubeconfig.resolve())}}),
-        "profiles": [*ordinary, {"schedulerName": name, **own_scores}],
+        "profiles": [*ordinary, own],
         "extenders": [extender],
     }
 
@@ -246,16 +388,17 @@ def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None
 def application(extender: Extender) -> Starlette:
     """Build the extender's HTTP application: ``/VERB`` for all pods, ``/profiles/NAME/VERB`` for those of a profile."""
 
-    def route(path: str, answer: Callable[[Mapping[str, Any], str | None], Any]) -> Route:
+    def route(path: str, answer: Callable[[Mapping[str, Any], str | None], Awaitable[Any]]) -> Route:
         async def respond(request: Request) -> Response:
             try:
-                return JSONResponse(answer(json.loads(await request.body()), request.path_params.get("name")))
+                args = json.loads(await request.body())
+                return JSONResponse(await answer(args, request.path_params.get("name")))
             except ValueError as error:
                 return JSONResponse({"Error": f"no ExtenderArgs: {error}"}, 400)
 
         return Route(path, respond, methods=["POST"])
 
-    verbs = {"filter": extender.filter, "prioritize": extender.prioritize}
+    verbs: dict[str, Any] = {"filter": extender.filter_in_step, "prioritize": extender.prioritize_in_step}
     prefixes = ("", "/profiles/{name:path}")
     return Starlette(routes=[route(f"{prefix}/{verb}", verbs[verb]) for prefix in prefixes for verb in verbs])
 
@@ -270,24 +413,38 @@ async def serve(
     """Serve on ``listening`` until terminated, watching the cluster if there is a ``kubeconfig``.
 
     ``ready`` is called before the first answer.
+
+    Raises:
+        InputError: The policy has a hook that an extender cannot call.
     """
-    with first_error():
+    with Watchdog(warn) as watchdog, first_error():
         async with AsyncExitStack() as stack:
-            nodes: Nodes
             background: Callable[[], Coroutine[Any, Any, None]]
             if kubeconfig is None:
-                nodes, background = partial(sent_nodes, configure(None).profiles[0]), free_memory
+                profile = configure(None).profiles[0]
+                extender = Extender(partial(sent_nodes, profile), warn)
+                background = free_memory
             else:
                 connection = await stack.enter_async_context(Connection(kubeconfig, warn))
                 configuration = configure(nearest_version(await connection.version()))
                 profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
                 live = LiveScheduler(connection, replace(configuration, profiles=(profile,)), warn, writes=False)
-                nodes, background = partial(_watched_nodes, live), live.run
+                cluster = WatchedCluster(live, warn)
+                extender = Extender(cluster.framework, warn, cluster)
+                background = live.run
+            for text in check_hooks(profile, watches=kubeconfig is not None):
+                warn(text)
             task = (await stack.enter_async_context(asyncio.TaskGroup())).create_task(background())
             while kubeconfig is not None and live.current is None:
                 await asyncio.sleep(_MOMENT_S)
             ready()
-            app = application(Extender(nodes, warn))
-            config = uvicorn.Config(app, log_level="warning", access_log=False, timeout_graceful_shutdown=1)
-            await uvicorn.Server(config).serve(sockets=[listening])
+            config = uvicorn.Config(
+                application(extender),
+                log_level="warning",
+                access_log=False,
+                timeout_keep_alive=_KEEP_ALIVE_S,
+                timeout_graceful_shutdown=1,
+            )
+            with watchdog.exiting("every pod of kube-scheduler waits for the extender"):
+                await uvicorn.Server(config).serve(sockets=[listening])
             task.cancel()

@@ -56,13 +56,17 @@ class Leadership:
                 raise KschedError(f"lost the lease {self.key}: another instance may be the leader now")
 
     async def release(self) -> None:
-        """Let the next one take over at once."""
-        with suppress(ApiError):
-            lease = await self._connection.request("GET", f"{self._leases}/{self._name}")
-            if lease["spec"].get("holderIdentity") == self.identity:
-                now = micro_time(time.time())
-                times = {"leaseDurationSeconds": 1, "acquireTime": now, "renewTime": now}
-                await self._put(lease, {**lease["spec"], **times, "holderIdentity": ""})
+        """Let the next one take over at once. An api-server that does not answer must not delay the exit."""
+        with suppress(ApiError, TimeoutError):
+            async with asyncio.timeout(RETRY_S):
+                await self._give_up()
+
+    async def _give_up(self) -> None:
+        lease = await self._connection.request("GET", f"{self._leases}/{self._name}")
+        if lease["spec"].get("holderIdentity") == self.identity:
+            now = micro_time(time.time())
+            times = {"leaseDurationSeconds": 1, "acquireTime": now, "renewTime": now}
+            await self._put(lease, {**lease["spec"], **times, "holderIdentity": ""})
 
     async def _try(self) -> bool:
         """Take or renew the Lease; False if another holds it, or the api-server does not let us."""

@@ -18,7 +18,9 @@ from ksched.live.diagnostics import describe
 from ksched.objects import CPU, PODS, KubeObject, Node, Pod, Quantity, allocatable_amounts, amount
 from ksched.objects.apis.devices import ResourceClaim
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION, GPU_MILLI, MILLI_PER_GPU, WHOLE_GPU_RESOURCES
+from ksched.objects.gpu_annotations import with_annotated_gpus
 from ksched.objects.machinery.base import KubeModel
+from ksched.objects.manifests import unknown_fields
 from ksched.objects.wellknown import COMPLETION_INDEX, GANG_MIN
 from ksched.tables import PodView
 
@@ -50,6 +52,7 @@ class Parser:
         self._warn = warn
         self._rejected: dict[str, tuple[object, str]] = {}
         """By uid: the content with which an object made the scheduler fail, and the error."""
+        self._warned: set[str] = set()
 
     def reject(self, obj: KubeObject, problem: str) -> None:
         """Treat an object as unusable until its content changes."""
@@ -68,7 +71,7 @@ class Parser:
         meta.pop("managedFields", None)
         content, rejected = self._rejected.get(meta.get("uid"), (None, ""))
         try:
-            obj = _checked(cls, document, last)
+            obj = self._checked(cls, document, last)
         except Exception as error:
             problem = _problem(error)
         else:
@@ -78,11 +81,32 @@ class Parser:
         name = "/".join(filter(None, (meta.get("namespace"), meta.get("name"))))
         for replacement, outcome in _replacements(cls, _copy(document), problem, is_rejected=bool(rejected)):
             with suppress(Exception):
-                obj = _checked(cls, replacement, last)
+                obj = self._checked(cls, replacement, last)
                 self._warn(f"{cls.KIND} {name} {outcome}: {problem}")
                 return obj
         self._warn(f"{cls.KIND} {name} is ignored: {problem}")
         return None
+
+    def _checked(self, cls: type[K], document: Document, last: KubeObject | None) -> K:
+        """Parse and convert a document as in a file, and raise what the scheduler would when it counts the object."""
+        parsed = cls.model_validate(document, by_alias=True, by_name=False)
+        obj: K
+        obj, unread_gpus = with_annotated_gpus(parsed)
+        if isinstance(last, cls) and last.metadata.uid == obj.metadata.uid:
+            obj = _with_parts_of(last, obj)
+        _check(obj)
+        if unread_gpus is not None:
+            self._warn_once(unread_gpus, obj)
+        if last is None:
+            for field in unknown_fields(parsed):
+                self._warn_once(f"passed over, as ksched has no such field: {field}", obj)
+        return obj
+
+    def _warn_once(self, text: str, obj: KubeObject) -> None:
+        """Warn of what many objects have in common, and name the first."""
+        if text not in self._warned:
+            self._warned.add(text)
+            self._warn(f"{text} (first: {obj.KIND} {obj.key})")
 
 
 def _content(obj: KubeObject) -> object:
@@ -90,18 +114,13 @@ def _content(obj: KubeObject) -> object:
     return getattr(obj, "spec", obj), obj.metadata.labels, obj.metadata.annotations, allocatable
 
 
-def _checked(cls: type[K], document: Document, last: KubeObject | None) -> K:
-    """Parse a document, and raise what would otherwise be raised when the scheduler counts the object."""
-    obj = cls.model_validate(document, by_alias=True, by_name=False)
-    if isinstance(last, cls) and last.metadata.uid == obj.metadata.uid:
-        obj = _with_parts_of(last, obj)
+def _check(obj: KubeObject) -> None:
     if isinstance(obj, Pod):
         _check_pod(PodView(obj))
     elif isinstance(obj, Node):
         for resource, value in allocatable_amounts(obj.status).items():
             if value > _MAX_OF_NODE.get(resource, _MAX_ALLOCATABLE):
                 raise InputError(f"its allocatable {resource} is too large")
-    return obj
 
 
 def _with_parts_of(old: M, new: M) -> M:

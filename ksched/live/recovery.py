@@ -34,7 +34,7 @@ from ksched.live.parsing import UNUSABLE
 from ksched.sim.kernel import MILLISECOND, SECOND, Kernel
 from ksched.tables import PodView
 
-_NOTIFICATIONS = ("unreserve", "post_bind", "pod_gone", "pod_ended")
+_NOTIFICATIONS = ("unreserve", "post_bind", "pod_gone", "pod_ended", "expect")
 """Hooks without a result. The other plugins must still be called if one of them raises."""
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import signal
 import sys
 import time
 import traceback
@@ -32,9 +31,11 @@ from ksched.live.clock import RealKernel
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.events import Events
+from ksched.live.expected_pods import expected_pods
 from ksched.live.leadership import Leadership
 from ksched.live.parsing import Parser
 from ksched.live.recovery import JobRecovery, RecoveringFramework
+from ksched.live.watchdog import Watchdog
 from ksched.objects import Pod
 from ksched.objects.machinery.base import forget_results
 from ksched.sim.kernel import Kernel
@@ -112,16 +113,12 @@ async def schedule(
     Without a ``lease`` nothing is written to the cluster. ``log`` is called with a line about each decision, ``warn``
     with one about everything that is in the way.
     """
-    task = asyncio.current_task()
-    assert task is not None
-    with suppress(NotImplementedError):  # on Windows
-        task.get_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    with first_error():
+    with Watchdog(warn) as watchdog, first_error():
         async with Connection(kubeconfig, warn) as connection:
             configuration = configure(nearest_version(await connection.version()))
             if lease is None:
                 warn("nothing is written to the cluster")
-            leading = nullcontext() if lease is None else _leading(kubeconfig, lease, warn)
+            leading = nullcontext() if lease is None else _leading(kubeconfig, lease, watchdog, warn)
             async with leading, asyncio.TaskGroup() as tasks:
                 recorders: list[Lines | Events] = [Lines(log)]
                 if lease is not None:
@@ -131,7 +128,9 @@ async def schedule(
 
 
 @asynccontextmanager
-async def _leading(kubeconfig: Path | None, lease: Lease, warn: Callable[[str], object]) -> AsyncIterator[None]:
+async def _leading(
+    kubeconfig: Path | None, lease: Lease, watchdog: Watchdog, warn: Callable[[str], object]
+) -> AsyncIterator[None]:
     """Acquire and hold the lease; raise KschedError when it is lost.
 
     The connection is the lease's own: renewals must not wait behind bindings.
@@ -142,7 +141,8 @@ async def _leading(kubeconfig: Path | None, lease: Lease, warn: Callable[[str], 
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(leadership.keep())
-                yield
+                with watchdog.exiting(f"the lease {leadership.key} cannot be renewed"):
+                    yield
         finally:
             await leadership.release()
 
@@ -222,6 +222,7 @@ class LiveScheduler:
         )
         scheduler.on_decision.append(lambda decision: kernel.stop())  # other tasks have their turn
         scheduler.recorders.extend(self._recorders)
+        api.before_pods = partial(self._expect, scheduler)
         if scheduler.jobs is not None:
             scheduler.jobs.make_plan = JobRecovery(scheduler, scheduler.jobs, kernel, self._warn).plan
 
@@ -231,6 +232,18 @@ class LiveScheduler:
 
         cast("Informer[Pod]", scheduler.pods).add_handler(on_delete=forget)
         return scheduler
+
+    def _expect(self, scheduler: Scheduler, pods: Sequence[Pod]) -> None:
+        """Give plugins the pods of the cluster as the typical workload, as a replay of its dump does."""
+        plugins = [plugin.name for plugin in scheduler.state.plugins() if "expect" in plugin.hooks]
+        if not plugins:
+            return
+        expected = expected_pods(pods, scheduler.cache.table)
+        for framework in _frameworks(scheduler):
+            framework.expect(expected)
+        noun = "pod" if len(pods) == 1 else "pods"
+        for name in dict.fromkeys(plugins):
+            self._warn(f"plugin {name}: expect gets the {len(pods)} {noun} that the cluster has now, and no later ones")
 
 
 class _RebuildError(Exception):

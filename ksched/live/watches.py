@@ -67,6 +67,8 @@ class Watches:
         self._listed: set[WatchSource] = set()
         self._last: defaultdict[WatchSource, dict[str, KubeObject]] = defaultdict(dict)
         """Every object as it was last read, by key."""
+        self.before_pods: Callable[[list[Any]], object] | None = None
+        """Called once with the first list of unfinished pods, after the other kinds and before any handler."""
 
     # -- lists ------------------------------------------------------------------------------------------------
 
@@ -79,7 +81,10 @@ class Watches:
     async def _answer_lists(self) -> None:
         pending, self._pending_lists = self._pending_lists, []
         found = await asyncio.gather(*(self._list(source) for source, _ in pending))
-        for (_, then), listed in zip(pending, found, strict=True):
+        for (source, then), listed in zip(pending, found, strict=True):
+            if source == WatchSource.of(Pod) and self.before_pods is not None:
+                self.kernel.call(self.before_pods, listed.items)
+                self.before_pods = None
             self.kernel.call(then, listed, None)
 
     async def _list(self, source: WatchSource) -> ObjectList:

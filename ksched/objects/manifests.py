@@ -206,7 +206,7 @@ class _Reading:
                 self._unreadable.append(error)
                 continue
             if live:
-                self._unknown |= dict.fromkeys(_settle(obj))
+                self._unknown |= dict.fromkeys(unknown_fields(obj))
             else:
                 self.pending_warnings.collect(obj, document, path)
             obj, warning = with_annotated_gpus(obj)
@@ -447,8 +447,8 @@ class _PendingWarnings:
             warnings.warn(message + more, category, stacklevel=level)
 
 
-def _settle(obj: KubeObject) -> Iterator[str]:
-    """Reduce an object's memory use and yield its unknown fields: ``Pod spec.containers.new``."""
+def unknown_fields(obj: KubeObject) -> Iterator[str]:
+    """Yield the unknown fields of a cluster's object, ``Pod spec.containers.new``, and reduce its memory use."""
     inside: list[tuple[KubeModel, tuple[str, ...]]] = [(obj, ())]
     while inside:
         model, path = inside.pop()

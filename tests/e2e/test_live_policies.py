@@ -1,0 +1,226 @@
+"""A policy means the same in ``ksched scheduler`` and ``ksched extender``, against a real control plane."""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+import time
+from collections import Counter
+from contextlib import ExitStack
+from pathlib import Path
+from random import Random
+
+import pytest
+import yaml
+
+from tests import dra_gpus as dra
+from tests import live_cluster as live
+from tests.live_cluster import DEVICES, GPU_MILLI, PODS, pod
+
+pytestmark = pytest.mark.slow
+WAIT_S = 120
+
+HANGING = """
+import re
+import time
+from pathlib import Path
+
+
+class Lookup:
+    name = "Lookup"
+
+    def score(self, cycle, pod, nodes):
+        Path(ENTERED).touch()
+        HANG
+"""
+ONE_EACH = """
+class OneEach:
+    name = "OneEach"
+
+    def filter(self, cycle, pod, nodes):
+        return (nodes.requested("pods") == 0) & (nodes.label("last") == "yes")
+"""
+
+
+class Session:
+    """A control plane, and commands of ksched that run against it."""
+
+    def __init__(self, plane, stack: ExitStack) -> None:
+        self.plane = plane
+        self._stack = stack
+        self._programs = []
+
+    def start(self, command: str, policy: object, *options: object, kubeconfig: Path | None = None):
+        log = self.plane.folder / f"ksched-{len(self._programs)}.log"
+        credentials = kubeconfig or self.plane.kubeconfig
+        program = live.start_ksched(log, command, "--kubeconfig", credentials, "--profile", policy, *options)
+        self._stack.callback(program.stop)
+        self._programs.append(program)
+        return program
+
+    def scheduler(self, policy: object):
+        return self.start("scheduler", policy, "--bind", "--scheduler-name", live.NAME)
+
+    def extender(self, policy: object):
+        """Start an extender, and a kube-scheduler with the configuration that it prints."""
+        program = self.start("extender", policy, "--port", 0)
+        text = self.until(lambda: re.search(r"^apiVersion.*weight: 1", program.log.read_text(), re.S | re.M))[0]
+        self.plane.start_scheduler(yaml.safe_load(text.replace("default-scheduler", live.NAME)))
+        return program
+
+    def write(self, name: str, text: str) -> Path:
+        (self.plane.folder / name).write_text(text)
+        return self.plane.folder / name
+
+    def until(self, condition):
+        deadline = time.monotonic() + WAIT_S
+        while not (found := condition()):
+            assert time.monotonic() < deadline, [program.tail() for program in self._programs]
+            time.sleep(0.1)
+        return found
+
+    def create(self, *pods: dict) -> None:
+        for one in pods:
+            self.plane.request("POST", PODS, one)
+
+    def placements(self, count: int) -> dict[str, str]:
+        """Wait until this many pods are bound, and return their nodes."""
+
+        def bound():
+            pods = self.plane.request("GET", PODS)["items"]
+            nodes = {one["metadata"]["name"]: one["spec"]["nodeName"] for one in pods if "nodeName" in one["spec"]}
+            return nodes if len(nodes) >= count else None
+
+        return self.until(bound)
+
+
+@pytest.fixture
+def session(control_plane):
+    with ExitStack() as stack:
+        yield Session(control_plane, stack)
+
+
+def test_an_extender_s_filter_holds_in_a_burst_on_a_large_cluster(session: Session) -> None:
+    for number in range(240):
+        session.plane.add_node(f"n{number:03}", {"cpu": "8"}, {"last": "yes" if number >= 210 else "no"})
+    session.create(*(pod(f"p{number}") for number in range(30)))
+    session.extender(session.write("one_each.py", ONE_EACH))
+    assert set(Counter(session.placements(30).values()).values()) == {1}
+    events = session.plane.request("GET", "/apis/events.k8s.io/v1/namespaces/default/events")["items"]
+    assert "FailedScheduling" not in {event["reason"] for event in events}
+
+
+def test_an_extender_places_gpu_shares_as_the_second_scheduler_does(session: Session) -> None:
+    choose = Random(1)
+    for number in range(16):
+        session.plane.add_node(f"n{number:02}", {"cpu": str(32 + number), "memory": "256Gi", GPU_MILLI: "4000"})
+    for number in range(90):
+        milli = choose.choice([200, 300, 400, 600, 700, 1000])
+        session.create(pod(f"p{number:02}", {"cpu": str(choose.randint(1, 6)), GPU_MILLI: str(milli)}))
+    policy = "ExpectedWaste+GpuShare"
+    dry_run = session.start("scheduler", policy, "--scheduler-name", live.NAME)
+    session.until(lambda: dry_run.log.read_text().count(" -> ") == 90)
+    dry_run.stop()
+    expected = dict(re.findall(r"default/(\S+) -> (\w+)", dry_run.log.read_text()))
+
+    # kube-scheduler takes the pods that it lists by their names, as the scheduler took them by age.
+    extender = session.extender(policy)
+    assert session.placements(90) == expected
+    assert "cannot write alibabacloud.com/gpu-index" in extender.log.read_text()
+
+
+@pytest.mark.parametrize(
+    ("runner", "driver"), [("scheduler", dra.NVIDIA), ("extender", dra.AMD), ("scheduler", dra.INTEL)]
+)
+@pytest.mark.sample(2)
+def test_a_policy_sees_the_gpus_of_a_dra_driver(session: Session, runner: str, driver: str) -> None:
+    pytest.importorskip("cel")
+    plane = session.plane
+    plane.start_controller_manager()
+    plane.request("POST", f"{DEVICES}/deviceclasses", dra.device_class(driver))
+    plane.request("POST", f"{DEVICES}/namespaces/default/resourceclaimtemplates", dra.template("two", 2, driver))
+    for node, count in {"a": 8, "b": 2, "c": 4}.items():
+        plane.add_node(node, {"cpu": "8"})
+        plane.request("POST", f"{DEVICES}/resourceslices", dra.gpu_slice(node, count, driver))
+    log = plane.folder / "seen.jsonl"
+    getattr(session, runner)(session.write("spy.py", dra.SPY.replace("LOG", repr(str(log)))))
+    session.create(*(dra.claiming_pod(f"p{number}", template="two", schedulerName=live.NAME) for number in range(4)))
+    assert Counter(session.placements(4).values()) == {"b": 1, "c": 2, "a": 1}
+    last = json.loads(log.read_text().splitlines()[-1])
+    assert (last["gpus"], last["count"]) == (2, {"a": 8, "b": 2, "c": 4})
+    assert last["free"] == {"a": 8, "b": 0, "c": 0}
+
+
+def test_gpu_annotations_are_read_or_warned_of(session: Session) -> None:
+    session.plane.add_node("cpu", {"cpu": "64"})
+    session.plane.add_node("gpu", {"cpu": "2", GPU_MILLI: "1000"})
+    half = {GPU_MILLI: "500", "alibabacloud.com/gpu-count": "1"}
+    session.create(pod("half", {"cpu": "1"}, half), pod("other", {"cpu": "3"}, {"gpu-fraction": "0.5"}))
+    scheduler = session.scheduler("default+GpuShare")
+    assert session.placements(2) == {"half": "gpu", "other": "cpu"}
+    assert "the annotations gpu-fraction are not read as a GPU request" in scheduler.log.read_text()
+
+
+def start_hanging(session: Session, runner: str, statement: str):
+    for name in "ab":
+        session.plane.add_node(name, {"cpu": "8"})
+    entered = session.plane.folder / "entered"
+    policy = session.write("lookup.py", HANGING.replace("ENTERED", repr(str(entered))).replace("HANG", statement))
+    program = getattr(session, runner)(policy)
+    session.create(pod("report"))
+    session.until(entered.exists)
+    return program
+
+
+@pytest.mark.parametrize(
+    ("runner", "statement", "message"),
+    [
+        ("scheduler", "time.sleep(999)", "plugin Lookup: score for pod default/report has not returned for 1"),
+        ("scheduler", "sum(range(10**15))", 'lookup.py", line 12 in score'),  # it holds the interpreter's lock
+        ("extender", "while True: pass", "every pod of kube-scheduler waits for the extender"),
+    ],
+)
+@pytest.mark.sample(1)
+def test_a_hung_plugin_ends_the_process_with_its_stack(session: Session, runner, statement, message) -> None:
+    program = start_hanging(session, runner, statement)
+    assert session.until(lambda: program.exit_code) == 1
+    assert message in program.log.read_text()
+    assert re.search(r'lookup.py", line 12,? in score', program.log.read_text())
+
+
+@pytest.mark.parametrize("runner", ["scheduler", "extender"])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.sample(1)
+def test_a_signal_ends_a_hung_plugin(session: Session, runner: str, number: int) -> None:
+    program = start_hanging(session, runner, "time.sleep(999)")
+    program.process.send_signal(number)
+    assert session.until(lambda: program.exit_code) == 1
+    assert "exiting, as the process was told to stop" in program.log.read_text()
+
+
+@pytest.mark.needs("kubectl")
+def test_the_guide_s_deployment_runs_its_policy_from_a_config_map(session: Session) -> None:
+    plane = session.plane
+    files = dict(re.findall(r"```\w+\n# file: (\S+)\n(.*?)```", live.GUIDE.read_text(encoding="utf-8"), re.DOTALL))
+    account = live.documented_account(plane)
+    plane.start_controller_manager()
+    plane.add_node("n0", {"cpu": "8"})
+    path = "/apis/apps/v1/namespaces/kube-system/deployments?fieldValidation=Strict"
+    plane.request("POST", path, yaml.safe_load(files["deployment.yaml"]))
+    replica = session.until(lambda: plane.request("GET", "/api/v1/namespaces/kube-system/pods")["items"])[0]
+    assert replica["spec"]["serviceAccountName"] == "ksched"
+
+    # A kubelet mounts each key of a ConfigMap as a link into a hidden folder.
+    (container,) = replica["spec"]["containers"]
+    mount = plane.folder / "mount"
+    (mount / "..2030").mkdir(parents=True)
+    (mount / "..data").symlink_to("..2030")
+    for name in ("profile.yaml", "fewest_pods.py"):
+        (mount / "..2030" / name).write_text(files[name])
+        (mount / name).symlink_to(f"..data/{name}")
+    words = [word.replace(container["volumeMounts"][0]["mountPath"], str(mount)) for word in container["command"]]
+    assert words[:3] == ["ksched", "scheduler", "--profile"]
+    session.start("scheduler", *words[3:], kubeconfig=account)
+    session.create(pod("web", schedulerName="fewest-pods"))
+    assert session.placements(1) == {"web": "n0"}
