@@ -168,7 +168,7 @@ class NodeTable:
         self.served: Served | None = None
         """None: devices serve none, as before v1.36."""
         self.claims: Claims | None = None
-        """None until a framework uses the table."""
+        """None until a framework uses the table; internal."""
         self.metrics: Metrics | None = None
         """None: the cluster has no metrics server."""
         self._capacity = capacity
@@ -321,7 +321,7 @@ class NodeTable:
         return row
 
     def set_claimable_gpus(self, name: str, gpus: ClaimableGpus | None) -> None:
-        """Set the GPUs that a driver offers on a node, which need not be in the table yet."""
+        """Set the GPUs that a driver offers on a node, which need not be in the table yet; internal."""
         devices = self.devices
         before = devices.claimable.pop(name, None)
         if gpus is not None:
