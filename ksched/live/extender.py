@@ -38,7 +38,7 @@ from ksched.framework.status import Code, Status
 from ksched.live.connection import Connection
 from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.extender_choices import Choices
-from ksched.live.extender_hooks import check_hooks, gang_problem
+from ksched.live.extender_hooks import ALTERNATIVE, check_hooks, gang_problem
 from ksched.live.parsing import UNUSABLE, Parser
 from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
 from ksched.live.watchdog import Watchdog
@@ -317,8 +317,10 @@ class Extender:
     def _rejected(self, call: _Call) -> dict[str, Status]:
         """Return the rejection reasons by node name."""
         pod = call.evaluation.pod
-        if tracked_gang(pod.pod) and (problem := gang_problem(call.framework.profile)):
-            raise KschedError(problem)
+        if tracked_gang(pod.pod):
+            if problem := gang_problem(call.framework.profile):
+                raise KschedError(problem)
+            self._warn(f"an extender has no permit, so it places the pods of a gang one by one; {ALTERNATIVE}")
         # A live scheduler's framework would keep an exception for an attempt that never comes.
         gate = Framework.pre_enqueue(call.framework, pod)
         if gate is not None:

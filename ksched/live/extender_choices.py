@@ -154,8 +154,9 @@ class Choices:
             if is_in_tree(plugin) or node not in table.index:
                 continue
             cycle.plugin = plugin.name
+            pod = self.framework.assumed(plugin.name, choice.pod, node)
             try:
-                status = failure(plugin, "reserve", plugin.call("reserve", cycle, choice.pod.on_node(node), node))
+                status = failure(plugin, "reserve", plugin.call("reserve", cycle, pod, node))
             except Exception as error:
                 status = self.framework.recover(error)
             if status is not None:

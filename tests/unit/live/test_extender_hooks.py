@@ -142,6 +142,14 @@ async def test_pre_enqueue_reserve_and_a_gang_keep_a_pod_off_all_nodes():
         assert any("cycle.queue is empty in an extender" in text for text in cluster.warnings)
 
 
+@in_loop
+async def test_a_gang_without_a_gang_plugin_is_warned_of():
+    async with live(2) as cluster:
+        asking = await Asking().start(cluster)
+        assert await asking.choice("member", annotations={"ksched.dev/gang": "g"}) == "n0"
+        assert any("the pods of a gang one by one" in text for text in cluster.warnings)
+
+
 @pytest.mark.parametrize(
     ("plugin", "hook"), [("Fifo", "plan_jobs"), ("BestFitDecreasing", "place"), (f"{__name__}:Holds", "permit")]
 )
