@@ -86,7 +86,8 @@ class BestOnlyNormalizer:
         """Return 100 where ``raw`` is the maximum, else 0."""
         if math.isnan(inputs):
             return np.where(np.isnan(raw), raw, 0)  # to be reported with the node it came from
-        return np.where(raw == inputs, MAX_NODE_SCORE, 0)
+        points: Raw = _ALL * (raw == inputs)
+        return points
 
 
 def _scaled(raw: Raw, highest: Any) -> Raw:

@@ -211,7 +211,7 @@ class FilterColumn(CachedColumn):
     ``rejects`` is False while every result, memoised ones included, is a pass; then the codes need not be read.
     """
 
-    __slots__ = ("_by_shortage", "_order", "_required", "_verdicts", "codes", "rejects")
+    __slots__ = ("_by_shortage", "_order", "_verdicts", "codes", "rejects", "required")
 
     def __init__(
         self,
@@ -229,17 +229,18 @@ class FilterColumn(CachedColumn):
         self.codes: Int32Array = np.array([], dtype=np.int32)
         self.rejects = False
         self._by_shortage: dict[tuple[int, ...], float] = {}
-        self._required: Mapping[str, int] = {}
+        self.required: Mapping[str, int] = {}
+        """The amounts that must be free, if the plugin promises that it tests nothing else."""
         if plugin.filters_only_by_resources:
-            self._required = plugin.call("required_resources", pod)
+            self.required = plugin.call("required_resources", pod)
 
     def results_of_few(self, rows: list[int]) -> list[float]:
         """Memoise the verdicts of a resource filter by what a node lacks, which recurs far more than its state."""
         table = self.table
         has_devices = table.served is not None and table.served.classes
-        if not self._required or len(rows) > _FEW_SHORTAGES or has_devices or not self.is_memoised:
+        if not self.required or len(rows) > _FEW_SHORTAGES or has_devices or not self.is_memoised:
             return super().results_of_few(rows)
-        needs = [(table.resources.get(name), amount) for name, amount in self._required.items()]
+        needs = [(table.resources.get(name), amount) for name, amount in self.required.items()]
         shortages = []
         for row in rows:
             size, used = table.allocatable[:, row].tolist(), table.requested[:, row].tolist()

@@ -63,8 +63,6 @@ class SignatureEntry(CachedResults):
         self.uncached: UncachedCalls | None = None
         self.totals: StateTotals | None = None
         """Replaces :meth:`filter` and :meth:`score` where it can. Those then catch up when they are next called."""
-        self.request: tuple[object, tuple[IntArray, Int64Array, Int64Array] | None] | None = None
-        """What :meth:`DirectChoice.room` has prepared, with the version of the nodes."""
         self.nodes_version = -1
         """The version of the Node objects when the entry was last scored."""
         self.first: Int32Array = np.array([], dtype=np.int32)
@@ -167,14 +165,11 @@ class SignatureEntry(CachedResults):
         self.count = numbers.get(PASSES, 0)
         return feasible
 
-    def resource_filter(self, *, alone: bool = False) -> PluginRecord | None:
-        """Return the first filter that reads usage, if it rejects exactly the nodes without its ``required_resources``.
-
-        With ``alone``, it must be the only one that reads usage.
-        """
+    def resource_filter(self) -> PluginRecord | None:
+        """Return the first filter that reads usage, if it rejects just the nodes without its ``required_resources``."""
         plugins = [column.plugin for column in self.columns if column.groups & USAGE]
         is_known = plugins and plugins[0].filters_only_by_resources
-        return plugins[0] if is_known and not (alone and len(plugins) > 1) else None
+        return plugins[0] if is_known else None
 
     def latest_filter(self, verdicts: Verdicts) -> int:
         """Return the order of the last filter that rejects some row, -1 where none does."""

@@ -16,10 +16,11 @@ from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.plain import wants_score
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.signature_entry import SignatureEntry
-from ksched.framework.decide.totals import NoLongerValid
+from ksched.framework.decide.totals import NoLongerValid, StateTotals
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import ALL_GROUPS, ELSEWHERE, NodeTable, NodeView, PodView
+from ksched.tables.arrays import IntArray
 from ksched.tables.changes import Rows
 
 C = TypeVar("C", bound=CachedColumn)
@@ -72,6 +73,17 @@ class SignatureCache:
         except BaseException:
             self.forget()  # a plugin failed: columns may be half refreshed
             raise
+        if self.labels_read.version != labels_read:
+            self.forget()
+            return None
+        return None if self.plugins.verdicts.has_errors else rows
+
+    def feasible_rows(self, state: StateTotals) -> IntArray | None:
+        """Return the rows that pass the filters behind an entry's ``totals``; None if these cannot be used."""
+        if not state.nodes_are_unchanged:
+            return None
+        labels_read = self.labels_read.version
+        rows = state.feasibility.rows()
         if self.labels_read.version != labels_read:
             self.forget()
             return None

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterable, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ksched.framework.decide.columns import state_function
 from ksched.framework.decide.evaluation import PluginScores, Scored
+from ksched.framework.decide.feasibility import Feasibility
 from ksched.framework.decide.invoke import check_bounds
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.tables import IMAGES, NODE, USAGE, NodeView
-from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, Int32Array, Int64Array, IntArray
 from ksched.tables.changes import Rows, rows_where
 
 if TYPE_CHECKING:
@@ -78,9 +80,7 @@ class StateTotals:
         for column in reversed(entry.columns):
             if column.rejects and not column.groups & USAGE:
                 self._static = np.where(column.codes == PASSES, self._static, column.codes)
-        self.eligible: BoolArray = self._static == PASSES
-        """The nodes that the static filters pass."""
-        self._has_static = not self.eligible.all()
+        self._has_static = bool(self._static.any())
         exceptions = self._static.copy()
         for part in self._static_parts:  # Score may rely on feasibility, so it has not seen all nodes yet
             exceptions[part.column.stale & (exceptions == PASSES)] = _UNCHECKED
@@ -107,14 +107,24 @@ class StateTotals:
 
     # -- filtering ------------------------------------------------------------------------------------------
 
+    @cached_property
+    def feasibility(self) -> Feasibility:
+        """The test of all nodes, which needs no :meth:`refresh`."""
+        return Feasibility(self.table, self._filters, self._static == PASSES)
+
+    @property
+    def nodes_are_unchanged(self) -> bool:
+        """Whether the static results still hold."""
+        node, images = self._logs
+        return node.position + images.position == self._version
+
     def refresh(self) -> None:
         """Filter the nodes that changed, and give those that pass a known total or UNSCORED.
 
         Raises:
             NoLongerValid: The totals must be discarded.
         """
-        node, images = self._logs
-        if node.position + images.position != self._version:
+        if not self.nodes_are_unchanged:
             raise NoLongerValid
         usage = self._usage
         if usage.position == self._position:

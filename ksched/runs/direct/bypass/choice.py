@@ -1,4 +1,4 @@
-"""Decisions that need no filter call for the pod: a refresh of its signature's totals, and an argmax."""
+"""Decisions that need no filter call for the pod: its signature's feasible nodes and totals, and an argmax."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ from collections.abc import Callable, Sequence
 import numpy as np
 
 from ksched.framework.cycle import Cycle
+from ksched.framework.decide.evaluation import CallArgs
 from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
+from ksched.framework.decide.uncached import UncachedCalls
 from ksched.framework.framework import Framework
-from ksched.tables import NODE, NodeView, PodView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.changes import Rows
 
 
 class DirectChoice:
@@ -38,14 +41,15 @@ class DirectChoice:
     def entry(self, pod: PodView) -> SignatureEntry | None:
         """Return the entry of a pod's signature, unless choosing needs a scheduling cycle."""
         entry = self._cache.entry(pod)
-        return entry if entry.totals is not None and self._filters_are_cached(entry, pod) else None
-
-    def _filters_are_cached(self, entry: SignatureEntry, pod: PodView) -> bool:
         calls = entry.uncached
-        if calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
-            return False
-        is_current = calls.contents == (self._objects.kinds_seen, self._table.counts.any_terms)
-        return is_current and not (calls.selective and any(plugin.instance.concerns(pod) for plugin in calls.selective))
+        if entry.totals is None or calls is None or not calls.filters_are_cached or self._nominator.concerns(pod):
+            return None
+        if calls.contents != (self._objects.kinds_seen, self._table.counts.any_terms):
+            return None
+        for plugin in calls.selective:
+            if plugin.instance.concerns(pod):
+                return None
+        return entry
 
     def row(self, pod: PodView, new_cycle: Callable[[Framework, PodView], Cycle]) -> int | None:
         """Return the row of the chosen node; None if there is none, or if choosing needs a scheduling cycle.
@@ -55,14 +59,29 @@ class DirectChoice:
         entry = self.entry(pod)
         if entry is None or (self._check is not None and self._check.is_due):
             return None
-        tied = self._cache.best_rows(entry, needs_scores=False)
+        state = entry.totals
+        calls = entry.uncached
+        assert state is not None and calls is not None
+
+        # Without cached scores all feasible nodes tie, and one test of all nodes is cheaper than following each change.
+        tied: Rows | None
+        if entry.parts:
+            tied = self._cache.best_rows(entry, needs_scores=False)
+        else:
+            tied = self._cache.feasible_rows(state)
         if tied is None or not len(tied):
             return None
         if self._check is not None:
             self._check.count_unchecked()
-        calls = entry.uncached
-        if calls is not None and calls.calls_scores:
-            tied = self._best_with_scores(entry, pod, new_cycle(self._framework, pod))
+
+        if calls.calls_scores:
+            cycle = new_cycle(self._framework, pod)
+            if entry.parts:
+                rows = (state.totals >= 0).nonzero()[0]
+                tied = self._best_with_scores(calls, (cycle, pod), rows, state.totals.take(rows))
+            else:
+                tied = self._best_with_scores(calls, (cycle, pod), np.asarray(tied), None)
+
         if len(tied) == 1:
             return int(tied[0])
         if self._by_name:
@@ -72,19 +91,23 @@ class DirectChoice:
             draw = new_cycle(self._framework, pod).tie_break()
         return int(tied[draw % len(tied)])
 
-    def _best_with_scores(self, entry: SignatureEntry, pod: PodView, cycle: Cycle) -> IntArray:
-        """Return the rows with the highest total, including the scores that are not cached."""
-        assert entry.totals is not None and entry.uncached is not None
-        rows: IntArray = (entry.totals.totals >= 0).nonzero()[0]
-        if len(rows) == 1 and entry.uncached.scores_are_pure:
+    def _best_with_scores(
+        self, calls: UncachedCalls, args: CallArgs, rows: IntArray, totals: Int64Array | None
+    ) -> IntArray:
+        """Add the scores that are not cached to the ``totals`` of the feasible ``rows``, and return the best rows."""
+        if len(rows) == 1 and calls.scores_are_pure:
             return rows
+        cycle = args[0]
         nodes = NodeView(self._table, None if len(rows) == self._table.n else rows)
-        totals = entry.totals.totals.take(rows)
-        for plugin, weight, zeros in entry.uncached.scores:
+        for plugin, weight, zeros in calls.scores:
             cycle.plugin = plugin.name
-            if zeros is None and wants_score(plugin, (cycle, pod), nodes):
-                scores = normalized(plugin, (cycle, pod), nodes, raw_scores_of(plugin, (cycle, pod), nodes))
-                totals += scores if weight == 1 else weight * scores
+            if zeros is None and wants_score(plugin, args, nodes):
+                scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
+                if weight != 1:
+                    scores = weight * scores
+                totals = scores if totals is None else totals + scores
+        if totals is None:
+            return rows
         best: IntArray = rows[totals == totals.item(totals.argmax())]
         return best
 
@@ -99,25 +122,10 @@ class DirectChoice:
             return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
             return None
-        if (request := self._request(entry, pods[0])) is None:
+        feasibility = entry.totals.feasibility
+        if not entry.totals.nodes_are_unchanged or not feasibility.counts_pods:
             return None
-        rows, amounts, allocatable = request
-        used = self._table.requested.take(rows, 0)
-        room: Int64Array = np.minimum.reduce(np.maximum(allocatable - used[:, : self._table.n], 0) // amounts)
-        return room
-
-    def _request(self, entry: SignatureEntry, pod: PodView) -> tuple[IntArray, Int64Array, Int64Array] | None:
-        """Return the table's rows of the resources that alone decide, the amounts, and what eligible nodes offer."""
-        table, totals = self._table, entry.totals
-        version = table.logs[NODE].position, totals
-        if entry.request is None or entry.request[0] != version:
-            entry.request = version, None
-            if (plugin := entry.resource_filter(alone=True)) is not None and totals is not None:
-                amounts = {name: n for name, n in plugin.call("required_resources", pod).items() if n}
-                rows = np.array([table.resource_row(name) for name in amounts])
-                offered = table.allocatable[rows, : table.n] * totals.eligible
-                entry.request = version, (rows, np.array([*amounts.values()])[:, None], offered)
-        return entry.request[1]
+        return feasibility.room()
 
     def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
         """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""
