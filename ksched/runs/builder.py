@@ -107,8 +107,8 @@ class AssembledCluster(Cluster):
         """Wrap a client for writing the workloads of a trace."""
         return WorkloadClient(client, self.processes)
 
-    def row_client(self, ledger: JobLedger, recorder: Recorder) -> RowClient | None:
-        """Return the client that submits pods without objects, if the cluster has one."""
+    def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> RowClient | None:
+        """Return the client that submits pods without objects, if there is one. Without a ``ledger`` they never end."""
         return None
 
     def feature(self, cls: type[FeatureT]) -> FeatureT | None:

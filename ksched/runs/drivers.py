@@ -30,6 +30,7 @@ from ksched.runs.node_changes import NodeChanges
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
 from ksched.runs.source import Source
+from ksched.runs.workloads import RowClient
 from ksched.sim.kernel import HOUR, SECOND
 from ksched.traces.kubernetes.recorded import daemon_pods, is_cluster
 from ksched.traces.replay import Arrival
@@ -278,7 +279,13 @@ class Inflate(Driver):
         for scheduler in self.cluster.schedulers:
             scheduler.on_decision.append(self._decided)
         self._bind_daemon_pods()
+        self._rows: RowClient | None = None
         self._next()
+        # The pods of a batch wait for each other in the queue, and the first pod arrives before the run begins.
+        if self.options["batch"] == 1:
+            self._rows = self.cluster.row_client(None, self.recorder)
+        if self._rows is not None:
+            self._arrivals = chain.from_iterable(self._rows.prepare(self._arrivals))
 
     def _next(self) -> None:
         """Measure the result of the previous batch, if any, and submit the next."""
@@ -294,7 +301,12 @@ class Inflate(Driver):
         self._undecided = len(batch)
         self._gap = GAP * len(batch)
         for arrival in batch:
-            self._submit(arrival)
+            if self._rows is not None and self._rows.submit(arrival, proceeds=True):
+                self._count_submission()
+            else:
+                self._submit(arrival)
+        if self._rows is not None:
+            self._rows.proceed()
 
     def _decided(self, decision: Decision) -> None:
         if decision.attempt > 1:

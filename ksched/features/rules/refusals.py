@@ -36,7 +36,7 @@ class RefusalLog:
         pod = decision.pod
         framework = scheduler.frameworks[pod.scheduler_name]
         if decision.node is not None:
-            may_be_refused = framework.permits or not scheduler.cache.is_assumed(pod.uid)
+            may_be_refused = framework.permits or scheduler.cache.table.node_of(pod.uid) is None
         elif decision.plugins and decision.plugins <= framework.shipped & reference.shipped:
             may_be_refused = False
         else:

@@ -18,6 +18,7 @@ from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.controllers import Deployments, GarbageCollectors
 from ksched.runs.direct.jobs import Jobs
+from ksched.runs.direct.new_rows import LastingRows
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.port import DirectPort
 from ksched.runs.direct.rows import Rows
@@ -150,10 +151,12 @@ class DirectCluster(AssembledCluster):
     def workload_client(self, client: Client) -> WorkloadClient:
         return self._workloads
 
-    def row_client(self, ledger: JobLedger, recorder: Recorder) -> Rows | None:
+    def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> Rows | LastingRows | None:
         has_run_time_model = self.processes.work is not None
         if self._nodes is None or self._admits or has_run_time_model or not self._port.starts_at_binding:
             return None
+        if ledger is None:
+            return LastingRows(self, self._pods, self._nodes, self._jobs, recorder)
         return Rows(self, self._pods, self._nodes, self._jobs, ledger, recorder)
 
     def pods(self) -> dict[str, Pod]:

@@ -35,7 +35,7 @@ class Nodes:
         self._changed: dict[str, list[StoredPod | PodRow]] = {}
         store.on_bound_pod = self._pod_changed
 
-    def adopt(self, stored: StoredPod, exit_timer: Timer) -> None:
+    def adopt(self, stored: StoredPod, exit_timer: Timer | None) -> None:
         """Take over a running pod that was a row."""
         self._running[stored] = (exit_timer, None)
 

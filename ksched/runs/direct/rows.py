@@ -6,53 +6,33 @@ Anything else, such as a preemption or a nomination, first turns the pods of its
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
-from itertools import islice
+from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.controllers.jobs.job import MAX_PODS_PER_SYNC
 from ksched.cluster.controllers.jobs.tracking import MAX_UNCOUNTED
 from ksched.cluster.priorities import END, KUBELET, SUBMIT
-from ksched.framework.cycle import first_tie_breaks
-from ksched.objects import Pod, PodSpec
-from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.wellknown import GANG_MIN, RUNNING
-from ksched.runs.direct.bypass.dispatcher import QueueBypass
+from ksched.objects.wellknown import GANG_MIN
 from ksched.runs.direct.jobs import Jobs, TraceJob
+from ksched.runs.direct.new_rows import NewRows
 from ksched.runs.direct.nodes import Nodes
-from ksched.runs.direct.omitted import NeedsFullModel, guarded_pod
-from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
-from ksched.runs.direct.store import PodStore, RowOwner, StoredPod
+from ksched.runs.direct.omitted import NeedsFullModel
+from ksched.runs.direct.pod_row import PodRow, Submission
+from ksched.runs.direct.store import PodStore
 from ksched.runs.jobs.ledger import Gang, JobLedger
 from ksched.runs.recording.recorder import Recorder
-from ksched.sim.kernel import SECOND
-from ksched.tables import compile_spec
 from ksched.traces.replay import Arrival, PodRows
-from ksched.traces.trace import Trace, per_trace
 
 if TYPE_CHECKING:
     from ksched.runs.builder import AssembledCluster
 
-_BATCH = 256
 _MAX_FUTILE = 10
 """Suspensions without progress after which pods become objects, since only those can end a run that is stuck."""
 _NUMBER = attrgetter("number")
 
 
-@per_trace
-def _admitted_specs(trace: Trace, options: str) -> tuple[IdentityCache[PodSpec, Admitted | bool], ...]:
-    """Return the admitted specs of Jobs' pods and of bare ones; False stands for pods that cannot be rows.
-
-    Runs share them: admission reads only the cluster's options and the trace's priority classes.
-    """
-    return IdentityCache(), IdentityCache()
-
-
-class Rows(RowOwner):
+class Rows(NewRows):
     """The pods of a timed replay that are rows."""
 
     def __init__(
@@ -64,31 +44,17 @@ class Rows(RowOwner):
         ledger: JobLedger,
         recorder: Recorder,
     ) -> None:
-        self._kernel, self._clock, self._names = cluster.kernel, cluster.clock, cluster.api.names
-        self._admission = cluster.api.admission
-        self._events, self._client = cluster.scheduler.events, cluster.workload_client(cluster.api.client("trace"))
-        self._store, self._nodes, self._jobs, self._ledger, self._log = store, nodes, jobs, ledger, recorder.pods
-        self._by_uid: dict[str, PodRow] = {}
+        super().__init__(cluster, store, nodes, jobs, recorder)
+        self._client = cluster.workload_client(cluster.api.client("trace"))
+        self._ledger = ledger
+        self._on_change = ledger.on_change
         self._gangs: dict[Gang, list[Submission]] = {}
-        self._admitted = _admitted_specs(cluster.setup.trace(), cluster.config.model_dump_json())
-        self._bypass = QueueBypass(cluster.kernel, cluster.scheduler, recorder, self)
-        self.proceed: Callable[[], None] = self._bypass.proceed
-        self._seed = cluster.seed
         self._outcomes = store.everything
         """The watch of the plugins that see how each pod ends. They see it before the next pod ends."""
         self._overhead = ledger.progress.start_overhead
-        store.row_owner = ledger.counted_pods = self
+        ledger.counted_pods = self
 
     # -- arrival --------------------------------------------------------------------------------------------
-
-    def prepare(self, arrivals: Iterator[Arrival]) -> Iterator[list[Arrival]]:
-        """Pass on the arrivals in batches, after drawing the tie-breaks of their pods."""
-        while batch := list(islice(arrivals, _BATCH)):
-            numbers = [arrival.indexes for arrival in batch]
-            draws, end = first_tie_breaks(self._seed, [arrival.workload for arrival in batch], numbers), 0
-            for arrival, count in zip(batch, map(len, numbers), strict=True):
-                arrival.tie_breaks = draws[end : (end := end + count)]
-            yield batch
 
     def submit(self, arrival: Arrival, proceeds: bool) -> bool:
         """Create the pods of an arrival as rows, or return False if they need objects."""
@@ -102,14 +68,8 @@ class Rows(RowOwner):
         gang_has_objects = gang is not None and gang.members
         admitted = None
         if is_rows and arrival.run_ns[0] is not None and not gang_has_objects:
-            admitted = self._admitted[template.is_bare].get(template.spec)
-            if admitted is None:
-                admitted = self._admit(template, arrival)
-        if (
-            type(admitted) is not Admitted
-            or POD_GROUP_LABEL in template.metadata.labels
-            or self._store.unfinished.is_behind
-        ):
+            admitted = self._admitted_as_rows(template, arrival)
+        if admitted is None:
             if gang in self._gangs:
                 self._store_together(self._gangs.pop(gang))
             return False
@@ -127,17 +87,6 @@ class Rows(RowOwner):
             self._create(submission, names, range(len(names)))
         return True
 
-    def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
-        """Admit the first pod of a spec as an object, which then stands for all. Return False if it cannot."""
-        spec, admitted = template.spec, None
-        if not (spec.scheduling_group or spec.workload_ref):
-            pod = template.bare_pod(arrival.workload, 0) if template.is_bare else self._jobs.blank(spec)
-            with suppress(ApiError):  # the store reports it
-                pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
-                if self._admission.ignores_metadata(spec):
-                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
-        return self._admitted[template.is_bare].put(spec, admitted or False)
-
     def create(self, job: TraceJob, indexes: Sequence[int]) -> bool:
         if job.submission is not None and self._store.unfinished.is_behind:
             self._store_submission(job.submission)  # or the scheduler would see these pods before earlier ones
@@ -148,33 +97,7 @@ class Rows(RowOwner):
             self.enqueue()  # a sync precedes this instant's exits, which the gang's plugin sees in order
         return True
 
-    def _create(self, submission: Submission, names: Iterable[str], positions: Sequence[int]) -> None:
-        """Create rows of one submission, and offer them to the scheduler."""
-        by_name, by_uid, objects, new_uid = self._store.rows, self._by_uid, self._store.by_name, self._names.uid
-        now, indexes, number, rows = self._kernel.now, submission.arrival.indexes, len(self._log), []
-        for name, position in zip(names, positions, strict=True):
-            if name in by_name or name in objects:
-                raise NeedsFullModel(f"two pods are named {name}")
-            row = PodRow(submission, name, new_uid(), indexes[position], position, number, now)
-            by_name[name] = by_uid[row.uid] = submission.rows[position] = row
-            rows.append(row)
-            number += 1
-        if submission.vacant:
-            submission.vacant.difference_update(positions)
-        else:
-            submission.created += len(rows)
-        self._log.add(rows, now // 1000)
-        for listener in self._ledger.on_change:
-            listener()
-        self._events.rows_added(rows)
-
-    def enqueue(self) -> None:
-        self._bypass.enqueue()
-
     # -- running --------------------------------------------------------------------------------------------
-
-    def confirm(self, row: PodRow) -> None:
-        self._events.rows_bound([row])
 
     def purge(self, numbers: Iterable[int], t_us: int) -> None:
         self._log.purged_rows(numbers, t_us)
@@ -312,27 +235,6 @@ class Rows(RowOwner):
 
     # -- objects --------------------------------------------------------------------------------------------
 
-    def _build(self, row: PodRow) -> Pod:
-        blank, job = row.submission.admitted.pod, row.submission.job
-        fields = {
-            "name": row.name,
-            "uid": row.uid,
-            "creation_timestamp": self._clock.format(row.created_ns // SECOND),
-            "labels": row.plain_labels,
-            "annotations": row.plain_annotations,
-        }
-        if job is None:
-            metadata = blank.metadata.replaced(**fields)
-        else:
-            metadata = blank.metadata.replaced(
-                **fields, generate_name=job.prefix(row.index), owner_references=job.owners
-            )
-        if not row.node_name:
-            return blank.replaced(metadata=metadata)
-        status = blank.status.replaced(phase=RUNNING, start_time=self._clock.format(row.started_ns // SECOND))
-        spec = self._store.bound_specs.get(blank.spec, row.node_name)
-        return blank.replaced(metadata=metadata, spec=spec, status=status)
-
     def store_pod(self, uid: str) -> None:
         if uid in self._by_uid:
             self._store_submission(self._by_uid[uid].submission)
@@ -365,10 +267,7 @@ class Rows(RowOwner):
     def _store_row(self, row: PodRow, run_ns: int | None) -> None:
         if row.resume_overhead is not None:
             raise NeedsFullModel(f"pods of {row.job} are stopped in different ways at once")
-        row.is_current = False
-        del self._by_uid[row.uid]
-        row.stored = stored = StoredPod(row.submission.job, (row.workload, row.index), run_ns)
-        self._store.adopt(stored, row.stored_object)
+        stored = self._hand_to_store(row, run_ns)
         self._ledger.adopt(row.stored_object, row.number)
         if row.exit is not None:
             if len(together := row.exit.args[0]) > 1:
