@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 
 import numpy as np
 
@@ -18,6 +18,7 @@ NONZERO_ROWS = 2
 POD_SLOTS = NONZERO_ROWS + _FIXED_RESOURCES.index(PODS)
 _FIELD_BITS = 64
 _SIZE_MASK = (1 << _FIELD_BITS) - 1
+_TOP_BIT = 1 << (_FIELD_BITS - 1)
 
 
 class ResourceColumns(Column):
@@ -47,7 +48,7 @@ class ResourceColumns(Column):
         for resource, amount in amounts.items():
             index = self.add_resource(resource)  # may replace the array
             self.allocatable[index, row] = amount
-        self.states.set_allocatable(row, amounts)
+        self.states.set_allocatable(row, amounts, self.allocatable[:, row].tolist())
 
     def grow(self, capacity: int) -> None:
         self.allocatable = grown(self.allocatable, capacity)
@@ -56,7 +57,7 @@ class ResourceColumns(Column):
     def delete_row(self, row: int, count: int) -> None:
         delete_row(self.allocatable, row, count)
         delete_row(self.held, row, count)
-        del self.states.by_row[row]
+        self.states.delete_row(row)
 
 
 def packed(held: Iterable[int]) -> int:
@@ -74,10 +75,36 @@ class ResourceStates:
 
     def __init__(self) -> None:
         self.by_row: list[int] = []
+        self._allocatable: list[int] = []
+        """By row, packed like the requested amounts."""
         self._sizes: Interner[frozenset[tuple[str, int]]] = Interner(())
 
-    def set_allocatable(self, row: int, amounts: Mapping[str, int]) -> None:
-        """Update the state of ``row``, which may be the next new one."""
+    def set_allocatable(self, row: int, amounts: Mapping[str, int], by_index: Iterable[int]) -> None:
+        """Update the state of ``row``, which may be the next new one, given its amounts by name and by index."""
         if row == len(self.by_row):
             self.by_row.append(0)
+            self._allocatable.append(0)
         self.by_row[row] = self.by_row[row] & ~_SIZE_MASK | self._sizes.id(frozenset(amounts.items()))
+        self._allocatable[row] = packed([0] * NONZERO_ROWS + [*by_index])
+
+    def delete_row(self, row: int) -> None:
+        del self.by_row[row]
+        del self._allocatable[row]
+
+    def shortage_function(self, required: Mapping[int, int]) -> Callable[[int], Hashable]:
+        """Return a function from a row to a key for which ``required`` amounts it lacks, now and when it is empty.
+
+        Amounts are given by the index of their resource. One subtraction compares them all: each field begins with
+        its top bit set, which it keeps unless more is subtracted than was added.
+        """
+        indexes = range(-NONZERO_ROWS, max(required) + 1)
+        margin = packed(_TOP_BIT - required.get(index, 0) for index in indexes) + _SIZE_MASK
+        top_bits = packed(_TOP_BIT * (index in required) for index in indexes)
+        allocatable = self._allocatable
+        states = self.by_row
+
+        def shortage(row: int) -> Hashable:
+            spare = allocatable[row] + margin
+            return spare & top_bits, (spare - states[row]) & top_bits
+
+        return shortage

@@ -8,7 +8,6 @@ also memoised by those states: a node that reaches a state seen before, on any n
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Any
 
 import numpy as np
 
@@ -24,7 +23,6 @@ from ksched.tables.node_table import DEVICE_STATE, RESOURCES, SPECIFIC
 
 _INPUTS = RESOURCES | DEVICE_STATE | SPECIFIC
 _MEMO_SIZE = 1 << 16
-_FEW_SHORTAGES = 10
 
 Positions = tuple[int, int, int]
 """Change log positions of all column groups, in the order of GROUPS."""
@@ -192,7 +190,10 @@ class CachedColumn(Watermark):
             )
         self.reads |= reads
         self.groups |= reads & ALL_GROUPS
-        self._state_of = state_function(self.table, self.reads)
+        self._state_of = self._key_function()
+
+    def _key_function(self) -> Callable[[int], Hashable] | None:
+        return state_function(self.table, self.reads)
 
 
 def state_function(table: NodeTable, reads: int) -> Callable[[int], Hashable] | None:
@@ -211,7 +212,7 @@ class FilterColumn(CachedColumn):
     ``rejects`` is False while every result, memoised ones included, is a pass; then the codes need not be read.
     """
 
-    __slots__ = ("_by_shortage", "_order", "_verdicts", "codes", "rejects", "required")
+    __slots__ = ("_order", "_verdicts", "codes", "rejects", "required")
 
     def __init__(
         self,
@@ -228,36 +229,29 @@ class FilterColumn(CachedColumn):
         self._order = order
         self.codes: Int32Array = np.array([], dtype=np.int32)
         self.rejects = False
-        self._by_shortage: dict[tuple[int, ...], float] = {}
         self.required: Mapping[str, int] = {}
         """The amounts that must be free, if the plugin promises that it tests nothing else."""
         if plugin.filters_only_by_resources:
             self.required = plugin.call("required_resources", pod)
 
-    def results_of_few(self, rows: list[int]) -> list[float]:
+    def _key_function(self) -> Callable[[int], Hashable] | None:
         """Memoise the verdicts of a resource filter by what a node lacks, which recurs far more than its state."""
         table = self.table
+        by_state = super()._key_function()
         has_devices = table.served is not None and table.served.classes
-        if not self.required or len(rows) > _FEW_SHORTAGES or has_devices or not self.is_memoised:
-            return super().results_of_few(rows)
-        needs = [(table.resources.get(name), amount) for name, amount in self.required.items()]
-        shortages = []
-        for row in rows:
-            size, used = table.allocatable[:, row].tolist(), table.requested[:, row].tolist()
-            shortages.append(
-                tuple([3 if at is None else (size[at] - used[at] < n) + (size[at] < n) for at, n in needs])
-            )
-        found: list[Any] = list(map(self._by_shortage.get, shortages))
-        if None in found:
-            found = self._evaluate(rows)[1].tolist()
-            self._by_shortage.update(zip(shortages, found, strict=True))
-        return found
+        if by_state is None or has_devices or not self.required:
+            return by_state
+        if not all(resource in table.resources for resource in self.required):
+            return by_state
+        return table.states.shortage_function({table.resource_row(name): n for name, n in self.required.items()})
 
     def refresh(self, entry: Watermark | None = None) -> None:
         """Filter the changed nodes again; see :meth:`_changed` for ``entry``."""
         rows = self._changed(entry)
         if rows is None:
-            self._token, self.rejects, self._by_shortage = object(), False, {}
+            self._token = object()
+            self.rejects = False
+            self._state_of = self._key_function()  # devices may serve a resource from now on
             if self.table.n:
                 self.codes = self._compute(NodeView(self.table))
         elif len(rows := self._recall(rows, self.codes)):
