@@ -175,7 +175,7 @@ class PodView:
 
     @property
     def shared_labels(self) -> Mapping[str, str]:
-        """The labels, possibly without the completion index, in a map that a job's pods may share; internal."""
+        """The labels, possibly without those that a Job adds, in a map that a job's pods may share; internal."""
         return self.pod.metadata.labels
 
     @property

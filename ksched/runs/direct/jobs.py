@@ -7,12 +7,12 @@ Only syncs that the scheduler can notice are kernel events. The others are made 
 
 from __future__ import annotations
 
-from array import array
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import heappop, heappush
 from itertools import zip_longest
 from operator import attrgetter
 from sys import intern
+from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
@@ -48,24 +48,23 @@ class TraceJob(Owner):
     """The state of one Job."""
 
     __slots__ = (
+        "_labels",
         "alarm",
-        "annotations",
         "controller",
         "due",
         "failed",
         "failures",
         "has_changed",
         "is_queued",
-        "labels",
         "last_success",
         "name",
         "order",
         "run_ns",
-        "spec",
         "submission",
         "succeeded",
         "succeeded_rows",
         "suspended_rows",
+        "template",
         "uid",
         "vacant",
     )
@@ -74,15 +73,15 @@ class TraceJob(Owner):
         self.controller = controller
         self.name = name
         self.uid = uid
-        self.spec = template.spec
-        self.labels = job_labels(name, uid) | template.metadata.labels
-        self.annotations = template.metadata.annotations
+        self.template = template
+        self._labels: dict[str, Any] | None = None
         self.submission: Submission | None = None
         """Its pods while they are rows. Afterwards they are in ``pods``."""
         self.run_ns = run_ns
         self.pods = {}
         self.succeeded: list[str] = []
-        self.succeeded_rows, self.suspended_rows = array("q"), list[int]()
+        self.succeeded_rows: list[int] = []
+        self.suspended_rows: list[int] = []
         self.vacant = list(range(MAX_PODS_PER_SYNC, len(run_ns))) if len(run_ns) > MAX_PODS_PER_SYNC else []
         """Indexes that need a pod."""
         self.failures = _NO_FAILURES
@@ -98,6 +97,13 @@ class TraceJob(Owner):
         """Whether that sync is still to be run. One that would do nothing is not."""
         self.alarm = 0
         """The time of the latest kernel event scheduled for this Job."""
+
+    @property
+    def labels(self) -> dict[str, Any]:
+        """The labels that its pods share. Few policies read them."""
+        if self._labels is None:
+            self._labels = job_labels(self.name, self.uid) | self.template.metadata.labels
+        return self._labels
 
     @property
     def owners(self) -> tuple[OwnerReference, ...]:
@@ -160,8 +166,9 @@ class Jobs:
             raise NeedsFullModel(f"two Jobs are named {name}")
         job = self._jobs[name] = TraceJob(self, name, self._names.uid(), template, run_ns)
         if submission is not None:
-            job.submission, submission.job = submission, job
-            submission.labels, submission.indexed = job.labels, len(run_ns) > 1
+            job.submission = submission
+            submission.job = job
+            submission.indexed = len(run_ns) > 1
         self._create_pods(job, range(len(run_ns) - len(job.vacant)))
         self._request(job, self._kernel.now, self._batch_period)
 
@@ -183,13 +190,16 @@ class Jobs:
         return list(job.pods)
 
     def _create_pods(self, job: TraceJob, indexes: Sequence[int]) -> None:
-        for index in () if self._store.row_owner.create(job, indexes) else indexes:
-            labels, annotations = job.labels, job.annotations
+        if self._store.row_owner.create(job, indexes):
+            return
+        for index in indexes:
+            labels, annotations = job.labels, job.template.metadata.annotations
             if len(job.run_ns) > 1:
                 mark = {COMPLETION_INDEX: intern(str(index))}
                 labels, annotations = labels | mark, annotations | mark
             stored = StoredPod(job, (job.name, index), job.run_ns[index])
-            self._store.generate(stored, self.blank(job.spec), job.prefix(index), labels, annotations, job.owners)
+            blank = self.blank(job.template.spec)
+            self._store.generate(stored, blank, job.prefix(index), labels, annotations, job.owners)
 
     # -- syncs ----------------------------------------------------------------------------------------------
 

@@ -41,8 +41,8 @@ class Submission:
     that have no pod yet.
     ``first_replica`` is the row of the first position in the ledger.
     ``job`` is their controller, or None for bare pods, and ``name`` is their job's name in the results. They share
-    ``labels`` and ``annotations``, except for the completion index if they are ``indexed``. ``build`` makes the object
-    of a row.
+    ``labels`` and ``annotations``. A Job adds its own labels, and pods that are ``indexed`` have a completion index.
+    ``build`` makes the object of a row.
     """
 
     __slots__ = (
@@ -72,17 +72,33 @@ class Submission:
         self.unfinished = len(arrival.run_ns)
 
 
-class _WithIndex:
-    """The labels or annotations of a row's submission with the row's completion index, built on first use."""
+class _OnFirstUse:
+    """An attribute of a row that is built when it is first read. ``functools.cached_property`` would take a lock."""
+
+    def __init__(self, build: Callable[[PodRow], Mapping[str, str]]) -> None:
+        self._build = build
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
-        self._shared = name.removeprefix("plain_")
 
     def __get__(self, row: PodRow, owner: type) -> Mapping[str, str]:
-        own: Mapping[str, str] = getattr(row.submission, self._shared) | {COMPLETION_INDEX: intern(str(row.index))}
-        setattr(row, self._name, own)
-        return own
+        value = self._build(row)
+        setattr(row, self._name, value)
+        return value
+
+
+def _labels_of(row: PodRow) -> Mapping[str, str]:
+    job = row.submission.job
+    assert job is not None
+    return _with_index(job.labels, row) if row.submission.indexed else job.labels
+
+
+def _annotations_of(row: PodRow) -> Mapping[str, str]:
+    return _with_index(row.submission.annotations, row)
+
+
+def _with_index(shared: dict[str, str], row: PodRow) -> dict[str, str]:
+    return shared | {COMPLETION_INDEX: intern(str(row.index))}
 
 
 class PodRow(PodView):
@@ -102,8 +118,8 @@ class PodRow(PodView):
     is_current = True
     index = 0
     job = ""
-    plain_labels: Any = _WithIndex()
-    plain_annotations: Any = _WithIndex()
+    plain_labels: Any = _OnFirstUse(_labels_of)
+    plain_annotations: Any = _OnFirstUse(_annotations_of)
     _assumption = None
     _label_key = None
     _start_unit = None
@@ -139,8 +155,8 @@ class PodRow(PodView):
         else:
             self.gang, self.gang_min = submission.annotations[GANG], submission.gang_min
         if not submission.indexed:
-            self.plain_labels, self.plain_annotations = submission.labels, submission.annotations
-        elif submission.job is None:
+            self.plain_annotations = submission.annotations
+        if submission.job is None:
             self.plain_labels = submission.labels
 
     @property
@@ -151,7 +167,7 @@ class PodRow(PodView):
 
     @property
     def shared_labels(self) -> Mapping[str, str]:
-        """The labels without the completion index."""
+        """The labels without those that a Job adds."""
         return self.submission.labels
 
     @property
