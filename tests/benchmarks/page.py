@@ -38,6 +38,11 @@ IDLE_ROWS = {
     "philly": "Philly on its 552 nodes",
     "philly-all": "the same with every decision stored",
     "million": "Alibaba 2018 on 4,034 nodes",
+    "huawei-first-fit": "`huawei` on 70 nodes, as Jobs under `FirstFit`",
+    "huawei-own": "the same under a score of your own, without declarations",
+    "huawei-aligned": "under `AlignedEndTimes`",
+    "huawei-ages": "under a score on the ages of the running pods",
+    "openb": "README's comparison on openb: 18 fills of 1,213 nodes, and the report",
 }
 
 KUBE_SCHEDULER: dict[str, tuple[int, int | None]] = {
@@ -118,7 +123,8 @@ def _replays(figures: dict[str, Any], rows: dict[str, str]) -> str:
             f"{run['memory_mib']:,} MiB",
         ]
 
-    return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, rows))
+    measured = [name for name in rows if name in figures]
+    return _table(["workload", "pods", "attempts", "CPU time", "peak memory"], map(row, measured))
 
 
 def _upstream(name: str) -> list[str]:

@@ -34,6 +34,35 @@ class Shortest:
     def plan_jobs(self, plan, jobs, nodes):
         plan.fill(np.argsort(jobs.estimate_s, kind="stable"))
 """
+SCORES = """
+import numpy as np
+
+from ksched.framework import BestOnlyNormalizer
+
+class LeastFreeMemory:
+    name = "LeastFreeMemory"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return -nodes.free("memory")
+
+class OldestPods:
+    name = "OldestPods"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        running = cycle.running
+        oldest_s = np.full(nodes.total_nodes, -1.0)
+        np.maximum.at(oldest_s, running.rows, running.ran_s)
+        return oldest_s[nodes.rows]
+
+class Tight:
+    name = "Tight"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return -nodes.devices.free.clip(min=0).sum(axis=1)
+"""
 OWN_ORDER, RESUME = {"plugins": ["shortest.py:Shortest"]}, {"on_preemption": "resume"}
 
 
@@ -51,6 +80,10 @@ WORKLOADS = {
     "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
     "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
+    "huawei-first-fit": Workload("huawei", policy={"score": {"FirstFit": 1}}),
+    "huawei-own": Workload("huawei", policy={"score": {"scores.py:LeastFreeMemory": 1}}),
+    "huawei-aligned": Workload("huawei", policy={"score": {"AlignedEndTimes": 1}}),
+    "huawei-ages": Workload("huawei", policy={"score": {"scores.py:OldestPods": 1}}),
     "kth-own": Workload("kth", policy=OWN_ORDER),
     "kth-preemptive": Workload("kth", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
     "kth": Workload("kth"),
@@ -63,6 +96,7 @@ WORKLOADS = {
     "philly-contended": Workload("philly-contended"),
     "million": Workload("million"),
     "quickstart": Workload("quickstart"),
+    "openb": Workload("openb"),
 }
 
 
@@ -114,6 +148,8 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
         traces("import", "jobs.csv", "--nodes", "nodes.csv")
     elif name == "kth":
         traces("edit", "swf:KTH-SP2-1996-2.1-cln@10", "--to", "170d")
+    elif name == "huawei":
+        traces("convert", "huawei")
     elif name == "million":
         traces("convert", "alibaba-2018", output="hour")
         traces("edit", "hour", "--to", "20m")
@@ -127,13 +163,15 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
     workload, results = WORKLOADS[name], folder / f"{name}.{'current' if source == ROOT else 'baseline'}"
     if name == "quickstart":
         arguments = ["compare", source / "experiments" / "quickstart" / "experiment.yaml"]
+    elif name == "openb":
+        arguments = ["compare", "openb", "--policy", "scores.py:Tight"]
     else:
         prepare_trace(workload.trace, source, folder)
         # A baseline may not know "none".
         decisions = "counted" if source != ROOT and workload.decisions == "none" else workload.decisions
-        expand = "workloads" if name == "million" else "pods"
+        expand = "workloads" if workload.trace in ("million", "huawei") else "pods"
         trace = {"path": workload.trace, "replay": {"mode": "timestamp", "expand": expand, "decisions": decisions}}
-        if "plugins" in workload.policy:
+        if "plugins" in workload.policy or name == "huawei-aligned":
             trace["replay"]["estimates"] = "run-time"
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
@@ -170,6 +208,7 @@ def main() -> None:
         for source in filter(None, (baseline, ROOT)):
             subprocess.run([sys.executable, "-m", "compileall", "-q", "ksched", "plugins"], cwd=source, check=True)
         (folder / "shortest.py").write_text(SHORTEST)
+        (folder / "scores.py").write_text(SCORES)
         for name in options.only:
             figures = measure(name, baseline, folder)
             page.REPLAYS.write_text(json.dumps(page.read(page.REPLAYS) | {name: figures}, indent=2) + "\n")

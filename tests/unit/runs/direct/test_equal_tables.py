@@ -1,8 +1,11 @@
 """The direct path gives the tables of the full model on a few small workloads. ``tests/combinations`` has the rest."""
 
+from unittest.mock import patch
+
 import pytest
 
 from ksched.experiments import load_experiment, make_plan
+from ksched.runs.direct.new_rows import LastingRows
 from tests.combinations.paths import differences, run
 from tests.unit.experiments.small import S, experiment_file, make_trace
 
@@ -42,4 +45,38 @@ def test_both_paths_give_equal_tables(tmp_path, workload, replay, keys):
     (spec,) = make_plan(load_experiment(file)).selected
     output = run(spec)
     assert output.path == "direct" and output.tables["pods"].num_rows == len(workload)
+    assert list(differences(spec, output)) == []
+
+
+LEAST_FREE = """
+from ksched.framework import BestOnlyNormalizer
+
+class LeastFree:
+    name = "LeastFree"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return -nodes.free("cpu")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("decisions", ["none", "all"])
+@pytest.mark.parametrize("scores", [{}, {"score": {"least_free.py:LeastFree": 1}}], ids=["default", "undeclared"])
+def test_the_pods_that_fill_a_cluster_are_rows(tmp_path, scores, decisions):
+    shapes = [(500.0, 300, 0), (1000.0, 600, 0), (2500.0, 1000, 0), (500.0, 300, 10)]
+    workload = [
+        {"cpu_milli": cpu, "gpu_count": 1, "gpu_milli": milli, "priority": priority}
+        for cpu, milli, priority in shapes * 5
+    ]
+    make_trace(tmp_path, workload, [{"cpu_milli": 6000.0, "gpu_count": 2 + node % 2} for node in range(8)])
+    (tmp_path / "least_free.py").write_text(LEAST_FREE)
+    replay = {"mode": "inflate", "ratio": 2, "decisions": decisions}
+    policy = {"plugins": ["GpuShare"], **scores}
+    file = experiment_file(tmp_path, trace={"path": "trace", "replay": replay}, policy=policy)
+    (spec,) = make_plan(load_experiment(file)).selected
+    with patch.object(LastingRows, "start", autospec=True, side_effect=LastingRows.start) as start:
+        output = run(spec)
+    assert start.call_count > 30
+    assert {"scheduled", "unschedulable", "preempted"} <= set(output.tables["pods"]["outcome"].to_pylist())
     assert list(differences(spec, output)) == []
