@@ -169,7 +169,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     output = simulation.output(timing, close=True)
     output = replace(output, notes=(*output.notes, *simulation.copy.changes()))
-    warnings += tuple(slot_warnings(output.tables["pods"], output.tables["nodes"]))
+    warnings += output.warnings
     return replace(output, warnings=(*watch.warnings(output.tables["nodes"].num_rows), *warnings))
 
 
@@ -343,6 +343,7 @@ class Simulation:
             release_trace(self.trace)
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
         pods: pa.Table = tables.pop("pods")
+        warnings = tuple(slot_warnings(pods, tables["nodes"]))  # a long run's pods are about to leave the memory
         if is_long:
             optional["pods"] = self.recorder.store_pods(pods)
             pods = pods.select(POD_COLUMNS)
@@ -354,6 +355,7 @@ class Simulation:
             t_end_us=self._driver.end_ns // 1000,
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),
+            warnings=warnings,
             timing=timing or {},
             attempts=self.recorder.decisions.attempts,
             disclosures=disclosures,
