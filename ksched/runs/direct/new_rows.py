@@ -175,5 +175,5 @@ class LastingRows(NewRows):
         self.enqueue()
         row = self._by_uid[uid]
         stored = self._hand_to_store(row, None)
-        if row.node_name:
+        if stored.pod.spec.node_name:
             self._nodes.adopt(stored, None)
