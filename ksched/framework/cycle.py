@@ -183,6 +183,11 @@ class Cycle:
         then = 0 if timestamp is None else self._other_pods.started(timestamp)
         return (self.now - then) / SECOND
 
+    def show_claims(self) -> None:
+        """Update ``nodes.devices`` after a plugin has changed the claims in ``objects``; internal."""
+        if self._table.claims is not None:
+            self._table.claims.refresh()
+
     def branch(self) -> Cycle:
         """Copy the cycle for a what-if. State with a ``clone()`` is cloned; the rest is shared and must not change."""
         copy = _DryRunCycle(

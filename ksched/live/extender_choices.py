@@ -24,6 +24,8 @@ from ksched.tables import WHOLE, PodView
 
 _ASSUMED_NS = 30 * SECOND
 """How long a pod keeps its node without a binding."""
+_SETTLE_NS = 5 * SECOND
+"""How far the watches of claims and volumes may be behind that of pods."""
 
 
 @dataclass(slots=True)
@@ -50,6 +52,8 @@ class Choices:
         """By uid, the latest answer about each pending pod that has feasible nodes."""
         self._assumed: dict[str, _Choice] = {}
         """Those with a reserved node, the oldest first."""
+        self._bound: dict[str, tuple[int, _Choice]] = {}
+        """Those whose volumes and devices are still assumed, each with the time of its binding."""
         self.framework.pods.unshown_queue = "cycle.queue is empty in an extender: kube-scheduler has the queue"
         cast("Informer[Pod]", scheduler.pods).add_handler(on_update=self._updated, on_delete=self._deleted)
 
@@ -66,6 +70,10 @@ class Choices:
             if now - choice.cycle.time_ns < _ASSUMED_NS:
                 break
             self._release(choice)
+        for uid, (bound_at, _) in list(self._bound.items()):
+            if now - bound_at < _SETTLE_NS:
+                break
+            self._settle(uid)
         if self.is_pending(pod):
             self._attempts[pod.uid] += 1
         return self.framework.new_cycle(pod, now=now, attempt=self._attempts[pod.uid] or 1)
@@ -121,6 +129,7 @@ class Choices:
         uid = pod.metadata.uid or ""
         self._attempts.pop(uid, None)
         self._forget(uid)
+        self._settle(uid)
 
     def _updated(self, old: Pod, new: Pod) -> None:
         node = new.spec.node_name
@@ -132,17 +141,20 @@ class Choices:
         if choice is None:
             return
         if choice.node == node:
-            self._confirm(choice, node)
+            del self._assumed[uid]
+            self._bound[uid] = (self._kernel.real_time(), choice)
         else:
             self._move(choice, PodView(new), node)
         self.framework.post_bind(choice.cycle, choice.pod, node)
 
-    def _confirm(self, choice: _Choice, node: str) -> None:
+    def _settle(self, uid: str) -> None:
         """Drop the volumes and devices that were assumed: kube-scheduler has stored its own choice of them."""
-        del self._assumed[choice.pod.uid]
+        if uid not in self._bound:
+            return
+        _, choice = self._bound.pop(uid)
         for plugin in self.framework.at["reserve"]:
             if is_in_tree(plugin):
-                plugin.call("unreserve", choice.cycle, choice.pod, node)
+                plugin.call("unreserve", choice.cycle, choice.pod, choice.node)
 
     def _move(self, choice: _Choice, bound: PodView, node: str) -> None:
         """Reserve the node that kube-scheduler has chosen instead. It is too late to refuse it."""

@@ -166,6 +166,7 @@ class DynamicResources:
         """Reject the pod if a claim is missing, full, being allocated or of an unknown class."""
         cycle.state[_STATE] = _State()
         self._allocations.keep_assumptions(cycle.objects)
+        cycle.show_claims()
         try:
             claims = claims_of(pod.pod, cycle.objects)
         except ClaimProblem as problem:

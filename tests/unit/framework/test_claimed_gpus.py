@@ -9,7 +9,7 @@ import yaml
 
 from ksched.objects import GpuRequest, Node, Pod
 from ksched.objects.apis.devices import ResourceClaim, ResourceSlice
-from ksched.tables import NodeView
+from ksched.tables import NodeView, PodView
 from ksched.testing import Cluster, make_node
 from tests import dra_gpus as dra
 
@@ -175,3 +175,23 @@ def test_the_table_equals_the_slices_and_claims_after_any_change(seed):
         for name, row in zip(cluster.scheduler.cache.table.node_names, free, strict=True):
             expected = [0 if (name, device.name) in taken else 1000 for device in latest.get(name, ())]
             assert [milli for milli in row if milli >= 0] == expected
+
+
+def test_an_assumed_allocation_stays_visible_when_the_watch_delivers_an_older_claim():
+    seen = []
+
+    class Counting:
+        name = "Counting"
+
+        def pre_filter(self, cycle, pod):
+            seen.append(cycle.cluster.devices.wholly_free.tolist())
+
+    offered = (dra.device_class(), dra.gpu_slice("a", 2), dra.claim("first"), dra.claim("second"))
+    cluster = cluster_with(*offered, nodes=["a"], plugins=[Counting])
+    (framework,) = cluster.scheduler.frameworks.values()
+    first, second = (PodView(Pod.model_validate(dra.claiming_pod(name, claim=name))) for name in ("first", "second"))
+    cycle = framework.new_cycle(first)
+    assert framework.reserve(cycle, first, framework.schedule(first, cycle).node) is None
+    framework.objects.put(cluster.objects(ResourceClaim)["default/first"].replaced())
+    framework.schedule(second)
+    assert seen == [[2], [1]]
