@@ -28,12 +28,14 @@ _WORDS = {
     "memory": r"mem(?!b)|(?<![a-z])ram(?![a-z])",
     "disk": r"disk|ssd|hdd|nvme|storage|ephemeral|scratch",
     "gpu": r"(?<!per_)gpu|accel|(num|(?<![a-z])n)_?accs?$|(?<![a-z])[gt]res(?![a-z])",
-    "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)",
+    "run": r"duration|elapsed|wall_?(clock|time)|(run|exec|execution|service|processing|burst)_?(time|sec|len|hours)|"
+    r"life_?(time|span)|up_?time|time_?to_?live|(?<![a-z])(life|ttl|lt|lease)(?![a-z])",
     "pods": rf"({_COUNT}|#|(?<![a-z])(n|nr|nb|no))[_.]*(of_?)?{_PARTS}(s|(?![a-z]))|{_PARTS}s?_?{_COUNT}|"
     rf"(?<![a-z]){_PARTS}s$|tasks$|copies$|^(inst|count|parallelism|(world|gang|group|array)_?size)$",
-    "submit": r"submi|creat|arriv|queued|enqueue",
+    "submit": r"submi|creat|arriv|queued|enqueue|^at$",
     "start": r"start|beg[aiu]n|launch|dispatch|^running(_at)?$",
-    "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)|^done(_at)?$",
+    "end": r"end(ed)?_?(time|date|ts|at)|(?<![a-z])end(ed)?$|finish|complet|stop_?(time|date)|^done(_at)?$|"
+    r"delet|terminat|depart(?!ment)|destr|remov|releas|dealloc|expir|stopped|last_?seen|until",
 }
 """What the name of a column with this meaning contains."""
 _USAGE = (
@@ -97,7 +99,8 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
     if name in _TIMES:
         named.sort(key=lambda key: rows.text(key).null_count > len(rows) / 2)
-        units = {rows.names[key]: "" for key in named if _is_time(rows, name, key, first_time)}
+        columns = (Taken(_MEANINGS[name], rows.names[key]) for key in named)
+        units = {column.column: "" for column in columns if is_time(rows, column, first_time)}
     elif name == "pods":
         units = {rows.names[key]: "" for key in named if _is_count(rows, key)}
     else:
@@ -117,15 +120,17 @@ def _is_count(rows: Rows, key: str) -> bool:
     return bool(matches(cells, r"^[1-9]\d{0,5}(\.0+)?$").all() and not matches(cells, r"^1(\.0+)?$").all())
 
 
-def _is_time(rows: Rows, name: str, key: str, first_time: Taken | None) -> bool:
+def is_time(rows: Rows, column: Taken, first_time: Taken | None) -> bool:
     """Tell whether a column has times rather than flags or durations, which would precede ``first_time``."""
     rows, clock = replace(rows, notes={}), Clock()
     try:
-        times, present = clock.read(rows, Taken(_MEANINGS[name], rows.names[key]))
+        times, present = clock.read(rows, column)
         are_dates = clock.dates
-        first = times if first_time is None else clock.read(rows, replace(first_time, unit=None))[0]
+        first = times
+        if first_time is not None:  # a column without a unit is taken to have that of the first time
+            first = clock.read(rows, first_time if column.unit else replace(first_time, unit=None))[0]
     except InputError:  # the import asks for the format of such dates
-        return bool(matches(rows.text(key), r"\d[-/.]\d+[-/.]\d").mean() > 0.5)
+        return bool(matches(rows.text(column.column).drop_null(), r"\d[-/.]\d+[-/.]\d").sum() > len(rows) / 10)
     present = present & (times != 0)
     is_varied = are_dates or (times[present] > US_PER_S).any()
     return bool(present.any() and is_varied and (times >= first)[present].mean() > 0.9)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -17,8 +18,10 @@ from ksched.traces.jobs.advice import doubts, millicore_doubts, missing_submissi
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.cells import Clock, resource_columns, with_unit_of_nodes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
+from ksched.traces.jobs.event_rows import pair_events
 from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
+from ksched.traces.jobs.lifetimes import endless_warning, further_times
 from ksched.traces.jobs.node_list import NodeFit, largest_node, node_table, proposed_nodes, read_nodes
 from ksched.traces.jobs.placement import has_preferences
 from ksched.traces.jobs.queue_column import settle_queue
@@ -100,7 +103,10 @@ def from_jobs(
     ):
         table.select("job", "task_id")
         table.select("app", "app", "name")
+    clock = Clock(time_format, timezone, strict=infer)
     taken = assign(table.rows, JOB_COLUMNS, table.columns, table.units)
+    if infer and not table.consumed and len(table.rows):
+        taken = _with_lifetimes(table, taken, clock)
     if "prefers" in taken and "prefers" not in table.columns and not has_preferences(table.rows, taken["prefers"]):
         del taken["prefers"]
     totals = {totals} if isinstance(totals, str) else set(totals)
@@ -112,7 +118,6 @@ def from_jobs(
         raise InputError("has no jobs", where=rows.where)
     if taken.keys().isdisjoint(("submit", "start")):
         raise missing_submission(rows, _ignored(table, taken))
-    clock = Clock(time_format, timezone, strict=infer)
     listed, node_taken = (
         (None, {}) if nodes is None else read_nodes(nodes, node_columns or {}, node_units or {}, decimal)
     )
@@ -156,6 +161,8 @@ def from_jobs(
     if table.consumed and {"run", "end"}.isdisjoint({*taken, *table.columns}):  # a known system gets no suggestions
         hint = SACCT_HINT if slurm else "export the run time or the end too, or give --column run=COLUMN"
         notes.append(f"{WARNING}jobs: no column has the run time or the end, so no job finishes; {hint}")
+    elif infer and not any(re.search("no column is read as (run|end)", note) for note in notes):
+        notes += filter(None, [endless_warning(work, _ignored(table, taken))])
     if infer:
         notes += doubts(work, table.units)
         given_units = {*table.units, *(f"nodes.{name}" for name in node_units or ())}
@@ -182,6 +189,14 @@ def from_jobs(
     where = rows.where
     del rows, table, work, fit  # free them before the tables are validated
     return Trace.from_tables(Manifest.model_validate(facts), tables, where)
+
+
+def _with_lifetimes(table: InputTable, taken: dict[str, Taken], clock: Clock) -> dict[str, Taken]:
+    """Add the arrivals and departures of a table of machines, from further columns or from pairs of rows."""
+    taken = taken | further_times(table.rows, taken, _ignored(table, taken), table.columns, table.units)
+    if not taken.keys().isdisjoint(("submit", "start")) and pair_events(table, taken, _ignored(table, taken), clock):
+        return assign(table.rows, JOB_COLUMNS, table.columns, table.units)
+    return taken
 
 
 def _lists_tasks(rows: Rows) -> bool:

@@ -372,6 +372,7 @@ def job_names(jobs: JobRows) -> pa.Array:
         other = jobs.submitted != jobs.submitted[first]
         text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
         hint = "give --column job= to make each row a job, or --column task=COLUMN if one numbers the rows of a job"
+        hint += "; if the rows are creations and deletions, --column event=COLUMN pairs them"
         jobs.refuse(other, "job", text, hint)
     if not jobs.clock.strict:
         return names

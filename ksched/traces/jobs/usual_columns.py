@@ -101,12 +101,13 @@ JOB_COLUMNS = (
     _meaning("eligible", "time", "when a hold ended; a replay submits it then", "eligible_time time_eligible"),
     _meaning("start", "time", "when it started", "start_time started started_at time_start launch_time begin "
              "starting_time start_timestamp scheduled_time stime"),
-    _meaning("end", "time", "when it ended; empty or 0: it had not, or it is not recorded", "end_time ended ended_at "
-             "time_end finish_time finished finished_at completion_time deletion_time deleted stop_time "
+    _meaning("end", "time", "when it ended; empty, `*` or 0: it had not, or it is not recorded", "end_time ended "
+             "ended_at time_end finish_time finished finished_at completion_time deletion_time deleted stop_time "
              "end_timestamp deletion_timestamp complete"),
     _meaning("run", "duration", "how long it ran once it had started", "run_time runtime realtime duration elapsed "
              "elapsed_time service_time execution_time exec_time length lifetime wall_clock "
              "resources_used.walltime"),
+    _meaning("event", "text", "whether the row is the job's creation or its deletion, if each has a row"),
     _meaning("pods", "number", "how many equal pods the row stands for, or how many nodes", "num_pods replicas "
              "instances num_instances instance_num inst_num worker_num num_workers workers num_replicas num_inst "
              f"{NODE_COUNT} nodect resource_list.nodect num_tasks tasks"),
@@ -226,6 +227,11 @@ def states_unit(meaning: Meaning, column: str) -> bool:
     return _unit_behind(column_key(column), meaning.kind)[1] is not None
 
 
+def bare_name(key: str, meaning: Meaning) -> str:
+    """Return the key of a column without separators, and without a unit of this meaning."""
+    return _letters(_unit_behind(key, meaning.kind)[0])
+
+
 def usual_names(meanings: Iterable[Meaning]) -> set[str]:
     """Return all names and aliases of these meanings, without unit suffixes."""
     return {name for meaning in meanings for name in _names(meaning)}
@@ -271,6 +277,8 @@ def assign(
 
 def _is_plausible(rows: Rows, name: str, column: str) -> bool:
     """Tell by its cells whether a column with a vague header has this meaning."""
+    if name == "event":  # recognized together with the identifier, by the way in which rows pair up
+        return False
     if name == "labels":  # rather than free-form tags
         return bool(matches(rows.text(column), "=").any())
     if (name, column) == ("task", "index"):  # rather than the row numbers of a data frame

@@ -1,0 +1,102 @@
+"""Find the arrivals and departures of a table whose headers are not among the usual ones, as in tables of machines.
+
+Such a column is read only if the table has no other for its meaning, and if its values suit that.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from ksched.errors import InputError
+from ksched.traces.jobs.advice import is_time
+from ksched.traces.jobs.cells import amounts
+from ksched.traces.jobs.consistency import without_placeholders
+from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.usual_columns import JOB_COLUMNS, Taken, assign, bare_name
+from ksched.traces.rows import Rows
+from ksched.traces.schema import WARNING
+
+_SUBJECT = "(vm|instance|server|guest|machine|pod|container|job|task|request|lease)?"
+_MOMENT = "(time|timestamp|ts|date|datetime|at|on|t)"
+_ARRIVAL = "creat(e|ed|ion)|arriv(e|ed|al)|submi(t|tted|ssion)"
+_DEPARTURE = (
+    "delet(e|ed|ion)|terminat(e|ed|ion)|depart(ed|ure)?|destr(oy|oyed|uction)|remov(e|ed|al)|releas(e|ed)|"
+    "deallocat(e|ed|ion)|deprovision(ed)?|decommission(ed)?|stop(ped)?|end(ed)?|finish(ed)?|complet(ed|ion)|"
+    "exit(ed)?|leave|left|shutdown|teardown"
+)
+_HEADERS = {
+    "submit": rf"{_SUBJECT}{_MOMENT}?(of)?({_ARRIVAL}){_MOMENT}?(utc)?|event{_MOMENT}",
+    "end": rf"{_SUBJECT}{_MOMENT}?(of)?({_DEPARTURE}){_MOMENT}?(utc)?",
+    "run": rf"{_SUBJECT}(life(time|span)?|duration|runtime|(holding|residence|sojourn|survival)time)",
+}
+"""Patterns of whole headers, without separators and units."""
+_MEANINGS = {meaning.name: meaning for meaning in JOB_COLUMNS}
+
+
+def further_times(
+    rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str], chosen: Collection[str], units: Mapping[str, str]
+) -> dict[str, Taken]:
+    """Return the arrival, and the end or lifetime, that the ``ignored`` columns add to those ``taken``.
+
+    The meanings that the user has ``chosen`` stay as they are.
+    """
+    found: dict[str, Taken] = {}
+    arrival = taken.get("submit") or taken.get("start")
+    if arrival is None and "submit" not in chosen:
+        arrival = next(_named(rows, "submit", ignored, units), None)
+        if arrival is not None:
+            found["submit"] = arrival
+    if arrival is None or "run" in taken or {"end", "run"}.intersection(chosen):
+        return found
+    # OpenStack's `deleted` is a flag beside `deleted_at`.
+    if "end" in taken and _follows(rows, taken["end"], arrival):
+        return found
+
+    ends = [end for end in _named(rows, "end", ignored, units) if _follows(rows, end, arrival)]
+    if ends:
+        found["end"] = min(ends, key=lambda end: rows.text(end.column).null_count)
+    elif run := next((run for run in _named(rows, "run", ignored, units) if _is_duration(rows, run)), None):
+        found["run"] = run
+    return found
+
+
+def _named(rows: Rows, meaning: str, keys: Collection[str], units: Mapping[str, str]) -> Iterator[Taken]:
+    own_unit = {meaning: units[meaning]} if meaning in units else {}
+    for key in keys:
+        if re.fullmatch(_HEADERS[meaning], bare_name(key, _MEANINGS[meaning])):
+            yield assign(rows, [_MEANINGS[meaning]], {meaning: rows.names[key]}, own_unit)[meaning]
+
+
+def _cleaned(rows: Rows, column: Taken) -> Rows:
+    return without_placeholders(replace(rows, notes={}), {column.meaning.name: column})
+
+
+def _follows(rows: Rows, end: Taken, arrival: Taken) -> bool:
+    return is_time(_cleaned(rows, end), end, arrival)
+
+
+def _is_duration(rows: Rows, run: Taken) -> bool:
+    try:
+        seconds = amounts(_cleaned(rows, run), run)[0]
+    except InputError:
+        return False
+    return bool((seconds > 0).any() and not (seconds < 0).any())
+
+
+def endless_warning(jobs: JobRows, ignored: Collection[str]) -> str | None:
+    """Warn if no job ever ends, and name a column of later times if there is one."""
+    if jobs.has_run.any():
+        return None
+    rows = jobs.rows
+    arrival = jobs.taken.get("submit") or jobs.taken["start"]
+    candidates = (Taken(_MEANINGS["end"], rows.names[key]) for key in ignored if key not in rows.conflicting)
+    later = next((end.column for end in candidates if _follows(rows, end, arrival)), None)
+    if later is not None:
+        remedy = f"if {later} has their ends, give --column end={later}"
+    elif read := jobs.taken.get("run") or jobs.taken.get("end"):
+        remedy = f"{read.column} has no value; name another column with --column end=COLUMN or --column run=COLUMN"
+    else:
+        remedy = "unless they are services, give --column end=COLUMN or --column run=COLUMN"
+    return f"{WARNING}jobs: no job has a run time or an end, so none ever leaves its node; {remedy}"
