@@ -90,7 +90,7 @@ def scope(comparison: Comparison) -> str:
             opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
         elif comparison.replicate_kinds.keys() == comparison.separate:
             opening = (
-                f"Values are those of the whole replay. Intervals describe one of its {count} periods, replayed "
+                f"Values are those of the whole replay; intervals describe one of its {count} periods, replayed "
                 "separately from a well-packed start, so they can exclude the whole replay's change."
             )
         elif comparison.resampled:

@@ -17,6 +17,7 @@ from ksched.framework.configure.configuration import API_VERSION, KIND
 from ksched.framework.kubernetes.version import known_versions
 from ksched.policies import Policy, PolicyFragment, read_policy
 from ksched.policies.export import export_policy, smallest_configuration
+from tests.policies import configuration_of
 
 VERSIONS = [version.name for version in known_versions()]
 HEAD = {"apiVersion": API_VERSION, "kind": KIND}
@@ -141,7 +142,7 @@ def test_an_export_is_the_same_profile_and_needs_every_key(seed):
     version = VERSIONS[seed % len(VERSIONS)]
     keys = random_fragment(seed, version)
     exported = smallest_configuration(keys, version)
-    goal = effective(policy_of(keys).load(version))
+    goal = effective(configuration_of(keys, kubernetes=version))
     assert effective(load_configuration(exported, kubernetes=version)) == goal
     assert (PERCENTAGE in yaml.safe_dump(exported)) == (PERCENTAGE in keys["configuration"])
     upstream = as_upstream_reads(exported, version)
@@ -175,12 +176,12 @@ def installed_version():
 def test_kube_scheduler_completes_an_export_to_the_policy(seed, installed_version, tmp_path):
     keys = random_fragment(seed, installed_version)
     keys["configuration"].pop("extenders", None)  # kube-scheduler writes their resources into the arguments too
-    loaded = policy_of(keys).load(installed_version)
+    loaded = configuration_of(keys, kubernetes=installed_version)
     shown = written_by_kube_scheduler(loaded.effective(), tmp_path)
     assert effective(load_configuration(shown, kubernetes=installed_version)) == effective(loaded)
     completed = written_by_kube_scheduler(smallest_configuration(keys, installed_version), tmp_path)
     keys["configuration"].setdefault(PERCENTAGE, 0)
-    goal = effective(policy_of(keys).load(installed_version))
+    goal = effective(configuration_of(keys, kubernetes=installed_version))
     assert effective(load_configuration(completed, kubernetes=installed_version)) == goal
 
 
