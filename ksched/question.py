@@ -23,7 +23,7 @@ PERIOD_METRICS = (
     "pending_mean",
 )
 """The metrics that periods of one replay test at the stated error rate (tests/benchmarks/period_rates.py)."""
-SEPARATE_PERIOD_METRICS = (NODES_IN_USE, "nodes_in_use_max", *PREFERENCES)
+SEPARATE_PERIOD_METRICS = (NODES_IN_USE, *PREFERENCES)
 """Likewise for separate periods (tests/benchmarks/separate_period_rates.py)."""
 
 
@@ -55,7 +55,7 @@ OTHER = Topic(("job_completion_mean", MEAN_WAIT, "job_wait_p99", "makespan", "al
 _TOPICS = {
     **dict.fromkeys(PERIOD_METRICS, WAITS),
     IDLE: FILL,
-    **dict.fromkeys(SEPARATE_PERIOD_METRICS, PLACEMENT),
+    **dict.fromkeys((*SEPARATE_PERIOD_METRICS, "nodes_in_use_max"), PLACEMENT),
     **dict.fromkeys(("cost", "cost_per_finished_pod", "node_hours", "nodes_mean"), COST),
 }
 _METRICS_OF_KEYS = {"energy": ("energy", "power_final"), "run_time": ("completion_mean",)}

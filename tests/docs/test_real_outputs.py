@@ -1,0 +1,37 @@
+"""The outputs that the README and the tutorial show for public traces are those that the commands print."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = [(ROOT / name).read_text(encoding="utf-8") for name in ("README.md", "docs/tutorial.md")]
+FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
+SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
+
+
+def test_the_founding_example_is_the_studied_one():
+    studied = (ROOT / "experiments/ssd/ssd.py").read_text(encoding="utf-8")
+    assert all(f"# file: ssd.py\n{studied}```" in page for page in PAGES)
+    assert len(studied.splitlines()) <= 15
+
+
+@pytest.mark.data
+@pytest.mark.release(sampled_by="test_one_command_asks_about_nodes_where_nothing_waits")
+@pytest.mark.parametrize("command", sorted({command for command, _ in SHOWN}))
+def test_a_command_prints_what_is_shown(command, tmp_path):
+    if not os.environ.get("KSCHED_DATA"):
+        pytest.skip("needs the public traces under KSCHED_DATA")
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text, encoding="utf-8")
+    words = [sys.executable, "-m", *shlex.split(command), "--no-figures"]
+    done = subprocess.run(words, cwd=tmp_path, capture_output=True, encoding="utf-8", check=True)
+    printed = " ".join(done.stdout.split())
+    for shown in (text for own, text in SHOWN if own == command):
+        for part in shown.split("..."):
+            assert " ".join(part.split()) in printed
