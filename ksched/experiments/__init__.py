@@ -1,4 +1,12 @@
-"""Experiment files, their plans, parallel execution, and result directories."""
+"""Experiment files, their plans, parallel execution, and result directories.
+
+Where to change what:
+
+- To change what ``ksched compare TRACE`` compares: ``of_trace.py`` writes the experiment, and ``rivals.py`` chooses
+  the rival.
+- To change when a finished run is reused: ``identity.py`` for its ID, and ``reuse.py`` for the files that it used.
+- To run elsewhere: an executor in ``executors.py``.
+"""
 
 from __future__ import annotations
 

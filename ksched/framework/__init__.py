@@ -1,4 +1,15 @@
-"""The plugin interfaces and the pipeline that runs them, independent of any policy or cluster."""
+"""The plugin interfaces and the pipeline that runs them, independent of any policy or cluster.
+
+Where to change what:
+
+- To add an extension point: ``protocols.py`` (the contract), ``framework.py`` (when it runs).
+- To add a declaration of plugins: one field of ``PluginRecord`` in ``plugin_record.py``, with a docstring, and ``make
+  reference``; ``tests/unit/framework/test_declarations.py`` then tests it, and fails until some code uses it.
+- To extend a learner's observation: ``observation.py`` (nodes) and ``job_choice.py`` (jobs), which trained policies
+  also read.
+- To change batch placement: ``batch_plan.py``; ``queue_view.py`` shows other pods to plugins.
+- To warn of a mistake in a plugin's results: ``plugin_watch.py``.
+"""
 
 from ksched.framework.cache import SchedulerCache
 from ksched.framework.configure.input_files import InputFile

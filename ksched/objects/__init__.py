@@ -1,4 +1,11 @@
-"""Kubernetes objects: models of the kinds, quantities, selectors, defaults, validation, manifests in and out."""
+"""Kubernetes objects: models of the kinds, quantities, selectors, defaults, validation, manifests in and out.
+
+Where to change what:
+
+- To add a kind of object: a model and its ``Kind`` in this package.
+- To name a custom resource that is not modelled: ``unmodelled.py``.
+- To label modelled nodes: ``node_labels.py``.
+"""
 
 from ksched.objects.core.defaulting import default_pod_spec, default_template_spec, image_pull_policy
 from ksched.objects.core.tolerations import find_untolerated, tolerates

@@ -1,4 +1,9 @@
-"""Workload traces: the canonical format, readers, job table import, validation and replay."""
+"""Workload traces: the canonical format, readers, job table import, validation and replay.
+
+Where to change what:
+
+- To download a public trace, or name a workload: ``data_sets.py`` and ``named_workloads.py``.
+"""
 
 from __future__ import annotations
 

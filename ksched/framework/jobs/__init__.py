@@ -1,1 +1,27 @@
-"""The job level: the table that a job policy reads, and the plan that it makes."""
+"""The job level: the table that a job policy reads, and the plan that it makes.
+
+- ``plan.py``: what a policy can do; ``filling.py`` walks an order, ``fitting.py`` fits one job, and ``search.py``
+  finds victims.
+- ``room.py``: the one answer to "does it fit", by node and device; follows the node table's log of changes.
+- ``guesses.py`` cuts off the decisions that rest on a guessed node, or pins the earlier starts.
+- ``confirmed_starts.py`` notices a policy that never asks again for a dropped start, and then makes such starts for
+  it.
+- ``columns.py``: the job table's arrays, each kept current from its first use; a policy gets copies, which it may
+  keep.
+- ``plugins/ksched_plugins/backfilling/bookings.py``: the reservations of EASY and conservative backfilling, on a
+  timeline per node.
+
+Only ``JobStates.move`` (``states.py``) changes a job's state.
+
+- waiting -> starting: a plan gives it capacity.
+- starting -> admitted: its pods exist and fit.
+- starting -> waiting: the capacity is gone, or the jobs stopped for it do not leave in time.
+- admitted -> running: its pods are bound.
+- admitted -> stalled: a pod finds no node.
+- stalled -> running: a retry binds its pods.
+- stalled -> waiting: it no longer has the capacity to start.
+- running -> starting: a plan grows or moves it.
+- running -> absent: a plan stops it, or its pods are evicted or lost.
+- running -> gone: its last pod ends.
+- absent -> waiting: its pods are replaced; it keeps its age and service.
+"""

@@ -15,6 +15,11 @@ Modules:
 
 Identical replicates count as one observation. Random draws come from counter-based streams named by the caller, so
 results are independent of earlier calls. scipy is imported lazily.
+
+Where to change what:
+
+- To change the test or its interval: ``signed_ranks.py``, which ``coverage.py`` measures; ``trace_bootstrap.py`` for
+  recorded traces.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Edit a trace before it is replayed: cut, filter, sample, join, or change its load and nodes."""
+"""Edit a trace before it is replayed: cut, filter, sample, join, or change its load and nodes.
+
+Where to change what:
+
+- To change how a recorded trace is resampled: ``resampling.py``.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Readers of public data sets and file formats, found through the entry point group ``ksched.traces``."""
+"""Readers of public data sets and file formats, found through the entry point group ``ksched.traces``.
+
+Where to change what:
+
+- To read another public trace: a ``TraceFormat`` in this package, named in ``pyproject.toml`` under
+  ``ksched.traces``.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""Import job and node tables as traces."""
+"""Import job and node tables as traces.
+
+Where to change what:
+
+- To read another batch system's log: its meanings in ``batch_systems.yaml``; a parser in ``batch_logs.py``, and its
+  pattern in ``ksched/traces/known_files.py``.
+- To check a job table against itself: ``consistency.py``, and ``node_list.py`` for the nodes.
+"""
 
 from ksched.traces.jobs.from_jobs import from_jobs
 

@@ -29,6 +29,10 @@ tables, or None. The name of a figure is unique in the page and names its files.
 Sections start collapsed, unless they set ``is_open``.
 The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
 definitions to the metrics' docstrings, which the page shows when a reader points at a name.
+
+Where to change what:
+
+- To add a report section: this package; its ``__init__.py`` explains how.
 """
 
 from __future__ import annotations
