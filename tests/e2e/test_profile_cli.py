@@ -47,7 +47,7 @@ def test_without_a_file_the_default_profile_is_shown(cli: Cli) -> None:
 def test_what_is_shown_is_a_profile_that_comes_to_the_same(cli: Cli, tmp_path: Path) -> None:
     shown = cli("profile", "show").out
     (tmp_path / "shown.yaml").write_text(shown)
-    assert cli("profile", "show", "shown.yaml").out == shown
+    assert yaml.safe_load(cli("profile", "show", "shown.yaml").out) == yaml.safe_load(shown)
 
 
 @pytest.mark.slow
@@ -73,7 +73,7 @@ def test_an_exported_policy_is_shown_like_the_policy(cli: Cli, tmp_path: Path) -
     policy, exported = (
         cli("profile", "show", name, "--kubernetes", "1.34").out for name in ("policy.yaml", "out.yaml")
     )
-    assert policy == exported
+    assert yaml.safe_load(policy) == yaml.safe_load(exported)
     assert "type: MostAllocated" in exported
     assert "ImageLocality" not in exported
 

@@ -150,3 +150,18 @@ def test_a_metric_without_a_value_states_what_it_needs():
     values = evaluate(["default", "FirstFit"], run_s=2000).comparison.per_run.dropna(subset="value")
     missing = set(shipped_metrics()).difference(values["metric"])
     assert {name for name in missing if not needs_of(name)} == {"unscheduled_by_reason"}  # its parts are reasons
+
+
+class Evicted:
+    name = "Evicted"
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.names == "n5")
+
+
+def test_work_that_the_baseline_repeats_is_not_missing_from_a_policy():
+    faults = {"schedule": [{"at": "20m", "for": "10m", "node_crash": {"node": "n5"}}]}
+    keys = {"faults": faults, "primary": ["nodes_in_use_mean"], "run_s": 300}
+    comparison = evaluate({"crashing": Evicted, "packed": "FirstFit"}, **keys).comparison
+    row = comparison.row("packed", comparison.workloads[0], "nodes_in_use_mean")
+    assert row["diff"] < 0 and row["comparable"]

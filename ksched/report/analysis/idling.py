@@ -7,10 +7,12 @@ much work on its nodes during the time that the metric covers.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 import numpy as np
 
 from ksched.accounting.arrays import Floats
+from ksched.accounting.states import INTERRUPTED
 from ksched.report.analysis.work import Shortfall
 from ksched.report.data.nodes_in_use import arrival_periods, time_within, workload_stays
 from ksched.report.data.occupancy import REQUEST
@@ -25,33 +27,40 @@ _EXPLAINED_SHARE = 0.5
 _MEASURES = (*REQUEST.values(), "pods")
 
 
-def _load(run: RunTables, covers: Covers) -> Floats:
-    """Measure the requests and the number of the placed pods over the time that a metric covers."""
+class _Load(NamedTuple):
+    """The requests and the number of the placed pods: of all, and of those that were not interrupted."""
+
+    held: Floats
+    useful: Floats
+
+
+def _load(run: RunTables, covers: Covers) -> _Load:
+    """Measure the placed pods over the time that a metric covers."""
     stays = workload_stays(run.replay)
     periods = run.periods_us
     if covers == "arrivals":
         periods = arrival_periods(run) or periods
-    elif covers == "total" and not run.run.is_window_of_replay:
-        periods = [(0, run.run.t_end_us)]
     times = time_within(periods, stays["begin"].to_numpy(), stays["end"].to_numpy())
-    totals = np.array([(times * stays[column].to_numpy()).sum() for column in _MEASURES])
-    duration = sum(end - begin for begin, end in periods)
-    return totals if covers == "total" else totals / max(duration, 1)
+    if covers != "total":
+        times = times / max(sum(end - begin for begin, end in periods), 1)
+    amounts = stays[list(_MEASURES)].to_numpy(dtype=np.float64)
+    is_useful = ~stays["outcome"].isin(INTERRUPTED).to_numpy()
+    return _Load(times @ amounts, (times * is_useful) @ amounts)
 
 
 class Loads:
     """The work that policies had on their nodes, in the runs added so far."""
 
     def __init__(self) -> None:
-        self._by_seed: dict[tuple[str, str, Covers], dict[str, Floats]] = {}
+        self._by_seed: dict[tuple[str, str, Covers], dict[str, _Load]] = {}
 
     def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Iterable[Metric]) -> None:
         """Measure a run for those of the metrics that describe the cluster."""
         if not run.run.pending_time_meaningful:
             return
         for covers in {metric.covers for metric in metrics} - {"jobs"}:
-            # Jobs that a placement speeds up need their nodes for less time, which is no idling.
-            if covers != "total" or run.optional("run_times") is None:
+            # The total of a whole run covers all of its work, which ksched.report.analysis.work compares.
+            if covers != "total" or run.run.is_window_of_replay:
                 self._by_seed.setdefault((workload, policy, covers), {})[seed] = _load(run, covers)
 
     def shortfall(self, workload: str, metric: Metric, values: dict[str, float]) -> Shortfall | None:
@@ -66,8 +75,9 @@ class Loads:
         if not seeds or metric.better == "none" or not gain > 0:
             return None
 
-        load = np.sum([own[seed] for seed in seeds], axis=0)
-        other_load = np.sum([others[seed] for seed in seeds], axis=0)
+        # Work that the other policy had to repeat is not missing from this one.
+        load = np.sum([own[seed].held for seed in seeds], axis=0)
+        other_load = np.sum([others[seed].useful for seed in seeds], axis=0)
         share = float(np.min(load[other_load > 0] / other_load[other_load > 0], initial=1.0))
         relative_gain = gain / max(abs(value), abs(other_value))
         if 1 - share > max(min(MOST_IDLING, _EXPLAINED_SHARE * relative_gain), 1e-9):
