@@ -270,9 +270,10 @@ def _separate_period(whole: RunWorkload, trace: Trace, options: ReplicateOptions
         return replace(whole, replicate=replicate)
 
     _check_seed(seed, len(periods))
-    replicate |= {key: periods[seed - 1][key] for key in ("label", "measure_from_us", "measure_to_us")}
-    begin = first_submission(trace) + replicate["measure_from_us"]
-    end = first_submission(trace) + replicate["measure_to_us"]
+    period = periods[seed - 1]
+    replicate |= {key: period[key] for key in ("label", "measure_from_us", "measure_to_us")}
+    begin = first_submission(trace) + period["measure_from_us"]
+    end = first_submission(trace) + period["measure_to_us"]
     window = TraceWindow(begin, end, whole.trace.content_hash, keeps_times=True)
     content_hash = replicates.cut_window(trace, begin, end, keeps_times=True).content_hash
     return replace(whole, trace=replace(whole.trace, content_hash=content_hash, window=window), replicate=replicate)

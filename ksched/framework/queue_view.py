@@ -175,7 +175,8 @@ class RunningPods(PodColumns):
             return np.inf if start_ns is None else start_ns
 
         ran_ns = self._now - self.column("since", since, np.float64, is_fixed=True)
-        return np.maximum(ran_ns / SECOND, 0.0)
+        ran_s: FloatArray = np.maximum(ran_ns / SECOND, 0.0)
+        return ran_s
 
     @property
     def estimated_left_s(self) -> FloatArray:

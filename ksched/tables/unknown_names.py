@@ -262,6 +262,12 @@ class _WatchedFields:
             note_optional("field", _DROPPED_FIELDS[name])
         return object.__getattribute__(self, name)
 
+    def __eq__(self, other: object) -> bool:
+        """Equal the part that it was copied from, although its class differs."""
+        return isinstance(self, KubeModel) and isinstance(other, KubeModel) and self.to_dict() == other.to_dict()
+
+    __hash__ = KubeModel.__hash__
+
 
 class _WatchedMetadata(_WatchedFields, ObjectMeta):
     pass

@@ -59,7 +59,8 @@ def test_pods_that_share_a_claim_stay_together(tmp_path, drain, survive, needed)
     for name, node in zip("abcd", nodes, strict=True):
         dump.claiming(name, [node] * 3, 4, shared=True)
     sized = answer(dump, tmp_path, drain=drain, survive=survive)
-    assert sized.value == needed
+    # In a drain, the first pod takes the claim to any node, and nothing guarantees that the others fit there.
+    assert sized.value == (4 if drain else needed)
     assert len({(pod.partition("-")[0], node) for pod, node in sized.placement.items()}) == 4
     assert not sized.unsaved
 

@@ -111,6 +111,8 @@ def _check_paths(experiment: Path) -> Outcome:
 
 def _observe(scenario: Scenario, run, comparison) -> Observed:
     values = comparison.per_run[comparison.per_run["run_id"] == run.run_id]
+    if values.empty:  # the whole replay beside separate periods
+        values = comparison.per_replay[comparison.per_replay["run_id"] == run.run_id]
     return Observed(
         scenario=scenario,
         policy=run.axes["policy"],

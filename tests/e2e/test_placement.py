@@ -14,6 +14,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.report import metric
+from ksched.report.analysis.bounds import bounds_of
 from ksched.report.page import summary
 
 pytestmark = pytest.mark.slow
@@ -174,3 +175,22 @@ def test_one_command_asks_about_nodes_where_nothing_waits(tmp_path):
     text = " ".join(done.output.split())
     assert "nodes in use" in text and "--load" not in text
     assert "FirstFit does not score the input's PreferNoSchedule taints" in text and "Ssd does not score" not in text
+
+
+def test_preferences_that_no_node_matches_get_a_warning():
+    jobs = machines(20).assign(prefers="disk=nvme")
+    assert "No node has the labels that 20 of 20 pods" in " ".join(str(evaluate(["default", "FirstFit"], jobs)).split())
+
+
+def test_a_policy_that_makes_jobs_wait_does_not_lower_the_bound():
+    class Throttle:
+        name = "Throttle"
+
+        def filter(self, cycle, pod, nodes):
+            return nodes.name_ranks < 1
+
+    comparisons = [
+        evaluate({"first": "FirstFit", **more}, machines(60)).comparison for more in ({}, {"held": Throttle})
+    ]
+    alone, beside = (bounds_of(each, each.workloads[0])["nodes_in_use_mean"] for each in comparisons)
+    assert alone == beside > 1

@@ -262,7 +262,7 @@ class JobStarts:
         for pod in pods:
             job.queued[pod.uid] = None
             if attempts and pod.is_current and pod.uid in attempts:
-                pod.earlier_attempts = attempts.pop(pod.uid)  # type: ignore[misc]  # such a view has no slots
+                pod.earlier_attempts = attempts.pop(pod.uid)  # such a view has no slots
         if may_bypass and state.dispatcher.bypass(pods):
             return
         for pod in pods:

@@ -24,8 +24,8 @@ _MOST_NAMED = 4
 
 
 def advantages(results: Results) -> list[str]:
-    """Return the sentences of :func:`foresight` and of :func:`ignored_preferences`."""
-    return [*foresight(results), *ignored_preferences(results)]
+    """Return the sentences of :func:`foresight`, :func:`ignored_preferences` and :func:`impossible_preferences`."""
+    return [*foresight(results), *ignored_preferences(results), *impossible_preferences(results)]
 
 
 def foresight(results: Results) -> list[str]:
@@ -61,6 +61,22 @@ def ignored_preferences(results: Results) -> list[str]:
             f"add {'+'.join(scores)} to the policy, or write default+POLICY."
         )
     return warnings
+
+
+def impossible_preferences(results: Results) -> list[str]:
+    """Warn of pods whose preferred node affinity no node matches, since any node then counts as their best."""
+    firsts = {run.axes.get("trace", ""): run for run in reversed(results.finished)}
+    for run in firsts.values():
+        pods = RunTables(run).replay.pods
+        if "best_weight" not in pods:
+            continue
+        best = pods["best_weight"][pods["t_scheduled_us"].notna()].dropna()
+        if unmatched := int((best == 0).sum()):
+            return [
+                f"No node has the labels that {unmatched:,} of {len(best):,} pods with a preference ask for, so these "
+                "count as met under every policy. Check the labels of the nodes."
+            ]
+    return []
 
 
 def _serves_it_itself(policy: str, score: str, by_policy: dict[str, list[Run]]) -> bool:

@@ -42,7 +42,8 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
     note = "The grey area is the lower bound: the demand, rounded up to whole nodes."
     figures = time_figures(comparison, workload, frame, "nodes_in_use", "Nodes in use over time", note)
     if figures:
-        bound = binned(fewest_nodes).groupby("x", as_index=False)["value"].min()
+        bounds = binned(fewest_nodes)
+        bound = bounds[bounds["policy"] == comparison.baseline].groupby("x")["value"].mean().reset_index()
         bound["x"] /= time_unit(float(bound["x"].max()))[0]
         area = mark("area", {"color": NEUTRAL, "opacity": 0.2}, x=number("x"), y=number("value"))
         for channel in area["encoding"].values():

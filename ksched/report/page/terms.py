@@ -194,6 +194,8 @@ def caveat(row: Mapping[str, Any], tested: int = 0) -> str:
         return "identical replicates, no CI"
     if found is Significance.ONE_REPLAY:
         return f"no CI, because {str(row['note']).partition(';')[0]}"
+    if found is Significance.FEW and row["n"] >= fewest_replicates():
+        return f"no verdict, since the policies differ in only {row['n'] - row['n_tied']} of {row['n']} replicates"
     if found is Significance.FEW:
         return f"too few replicates for a CI ({row['n']} of {fewest_replicates()})"
     if found is Significance.CONTRADICTED:

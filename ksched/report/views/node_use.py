@@ -65,7 +65,8 @@ class NodeUse:
         joined = self.cells.assign(allocated=shade)[begins]
         joined = joined.assign(until=joined["bin"] + lengths)
         # A policy without any cell would lose its panel.
-        return joined[(joined["allocated"] > 0) | ((joined["row"] == 0) & (joined["bin"] == 0))]
+        shown: pd.DataFrame = joined[(joined["allocated"] > 0) | ((joined["row"] == 0) & (joined["bin"] == 0))]
+        return shown
 
 
 def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | None:
@@ -108,7 +109,8 @@ def node_use(comparison: Comparison, workload: str, resource: str) -> NodeUse | 
         cells = {"row": np.repeat(np.arange(rows), bins), "bin": np.tile(np.arange(bins), rows)}
         frames.append(pd.DataFrame({"policy": policy, **cells, "allocated": share.ravel()}))
 
-    groups = {str(name): int(row_of[position]) for position, name in nodes["group"].drop_duplicates().items()}
+    is_first = ~nodes["group"].duplicated().to_numpy()
+    groups = dict(zip(nodes["group"][is_first].astype(str), row_of[is_first].tolist(), strict=True))
     counts = np.bincount(row_of)
     labels = [f"{count} nodes" for count in counts] if is_merged else nodes["node"].astype(str).tolist()
     replicate = "whole replay" if workload in comparison.of_whole_replays else f"seed {first.run.axes.get('seed', '')}"

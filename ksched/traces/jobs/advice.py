@@ -191,6 +191,7 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
         yield f"{WARNING}{text}, which has no run times; export finished jobs, or give --column submit=COLUMN"
     yield from _limit_is_usage(jobs)
     run, seconds = jobs.taken.get("run"), jobs.run[jobs.has_run & (jobs.run > 0)] / US_PER_S
+    yield from _brief_lives(jobs, seconds, units)
     is_confirmed = bool(np.isfinite(jobs.recorded[0]).any()) and jobs.clock.dates
     if run is not None and run.unit == "s" and "run" not in units and len(seconds) and not is_confirmed:
         is_named, median = re.search(r"sec|[_ (]s\)?$", run.column.casefold()), float(np.median(seconds))
@@ -198,6 +199,16 @@ def doubts(jobs: JobRows, units: Mapping[str, str]) -> Iterator[str]:
             hint = run.unit_hint(*(("h", "min") if median < 1 else ("ms", "us")))
             hint += "" if jobs.clock.dates else ", and likewise --unit submit="
             yield f"{WARNING}the median run time is {median:,.3g} s ({run.column}); if it has another unit, {hint}"
+
+
+def _brief_lives(jobs: JobRows, seconds: Array, units: Mapping[str, str]) -> Iterator[str]:
+    """Warn of relative times without a unit by which most jobs end within a second, as fractions of days do."""
+    end = jobs.taken.get("end")
+    if "run" in jobs.taken or end is None or end.unit is not None or "end" in units or jobs.clock.dates:
+        return
+    if len(seconds) >= _FEWEST_ALIKE and (median := float(np.median(seconds))) < 1:
+        options = " ".join(f"--unit {name}=days" for name in _TIMES if name in jobs.taken)
+        yield f"{WARNING}the median run time is {median:.3g} s; if the times are in days, give {options}"
 
 
 def millicore_doubts(jobs: JobRows, node_cpu: Taken | None, largest: float, given: Collection[str]) -> Iterator[str]:

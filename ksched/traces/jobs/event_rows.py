@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
 from dataclasses import replace
 from typing import NamedTuple
@@ -24,10 +24,15 @@ from ksched.traces.rows import Array, Rows, matches
 _EVENT_HEADER = re.compile(r"type|event|action|^op(eration|code)?$|kind|stat(us|e)|^(is_?)?(delet|creat|arriv|depart)")
 _ID_HEADER = re.compile(r"id$|name$|^(vm|instance|server|guest|pod|job|task|request)(_?(no|nr|num|number|key))?$")
 _WORD = r"(?i)(^|[^a-z]|vm|instance)"
-_CREATION = rf"{_WORD}(creat|arriv|add|start|boot|launch|alloc|submit|spawn|provision|deploy|begin|run)"
-_DELETION = (
-    rf"{_WORD}(delet|del$|depart|remov|stop|terminat|destroy|dealloc|deprovision|free|releas|end|finish|leave|exit)"
+_WORD_PAIRS = (
+    (
+        rf"{_WORD}(creat|arriv|add|alloc|submit|spawn|provision|deploy)",
+        rf"{_WORD}(delet|del$|depart|remov|terminat|destroy|dealloc|deprovision|free|releas|leave)",
+    ),
+    (rf"{_WORD}(start|boot|launch|begin|run)", rf"{_WORD}(stop|end|finish|exit|shut)"),
 )
+"""Words for a creation and for a deletion. The second pair counts only where the first is absent, since a machine that
+exists may also be stopped and started."""
 _MOST_KINDS = 12
 _AGREEING = 0.9
 """The share of the recurring identifiers that must begin with one code, for that to be the creation."""
@@ -137,18 +142,31 @@ def _readings(rows: Rows, kinds: list[str], identifiers: list[str], times: Array
                     yield _Events(kind, identifier, creates, deletes)
 
 
-def _has_words(rows: Rows, kind: str) -> bool:
+def _by_words(rows: Rows, kind: str) -> tuple[Array, Array] | None:
+    """Return the rows that words call creations, and deletions; None unless there are both."""
     cells = rows.text(kind)
-    deletes = matches(cells, _DELETION)
-    return bool(deletes.any() and (matches(cells, _CREATION) & ~deletes).any())
+    deletes = _first_match(cells, (deletion for _, deletion in _WORD_PAIRS), np.ones(len(rows), dtype=bool))
+    creates = _first_match(cells, (creation for creation, _ in _WORD_PAIRS), ~deletes)
+    return (creates, deletes) if creates.any() and deletes.any() else None
+
+
+def _first_match(cells: pa.Array, patterns: Iterable[str], among: Array) -> Array:
+    for pattern in patterns:
+        found = matches(cells, pattern) & among
+        if found.any():
+            break
+    return np.asarray(found)
+
+
+def _has_words(rows: Rows, kind: str) -> bool:
+    return _by_words(rows, kind) is not None
 
 
 def _meanings(rows: Rows, kind: str) -> Iterator[tuple[Array, Array]]:
     """Yield the rows that may be creations, with those that are then deletions. Either of two codes may come first."""
     cells = rows.text(kind)
-    if _has_words(rows, kind):
-        deletes = matches(cells, _DELETION)
-        yield matches(cells, _CREATION) & ~deletes, deletes
+    if named := _by_words(rows, kind):
+        yield named
     elif len(cells.unique()) == 2:
         is_first = codes(cells) == 0
         yield is_first, ~is_first

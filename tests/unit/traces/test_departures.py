@@ -143,3 +143,14 @@ def test_huaweis_events_give_the_trace_of_the_derived_table():
     vms = pd.read_csv(path).rename(columns={"mem": "mem_gb"})
     derived = from_jobs(vms, columns={"submit": "at", "run": "lt"})
     assert from_jobs(events(vms.drop(columns="lt"), vms["at"] + vms["lt"])).content_hash == derived.content_hash
+
+
+def test_a_machine_may_be_stopped_and_started_in_between():
+    rows = [(1, 0, "create"), (1, 3, "stop"), (1, 5, "start"), (1, 9, "delete"), (2, 4, "create"), (2, 6, "delete")]
+    assert lifetimes(from_jobs(pd.DataFrame(rows, columns=["vm_id", "time", "event"]).assign(cpu=1))) == [9, 2]
+
+
+def test_times_in_fractions_of_days_get_a_warning():
+    table = pd.DataFrame({"starttime": np.arange(20) / 10, "endtime": np.arange(20) / 10 + 0.25, "cpu": 1})
+    (warning,) = warnings_of(from_jobs(table))
+    assert "--unit start=days --unit end=days" in warning

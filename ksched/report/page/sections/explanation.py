@@ -139,7 +139,7 @@ def _short(group: str) -> str:
 
 
 def bounds_of(comparison: Comparison, workload: str) -> dict[str, float]:
-    """Return the bounds that hold for every policy, as means over the runs like the metrics themselves."""
+    """Return the bounds that hold for every policy with the same work, as means over the runs like the metrics."""
     found: dict[str, list[float]] = {name: [] for name in MEANINGS}
     for policy, runs in comparison.runs[workload].items():
         if (policy, workload) in comparison.refusals:
@@ -148,6 +148,9 @@ def bounds_of(comparison: Comparison, workload: str) -> dict[str, float]:
         defined = set(zip(own["run_id"], own["metric"], strict=True))
         bounds = {run.run_id: lower_bounds(comparison.tables(run)) for run in runs}
         for name, means in found.items():
+            # A policy that holds pods back has less demand on its nodes, and would lower the bound of the others.
+            if name.startswith("nodes_in_use") and policy != comparison.baseline:
+                continue
             if values := [one.get(name, math.nan) for run, one in bounds.items() if (run, name) in defined]:
                 means.append(fmean(values))
     return {name: min(means) for name, means in found.items() if means and not any(map(math.isnan, means))}
