@@ -38,17 +38,28 @@ def measure(output: Path, jobs: int | None) -> pd.DataFrame:
     return table
 
 
-def figure(table: pd.DataFrame) -> alt.LayerChart:
-    """Plot nodes in use against preferences met, with a line along the sweep."""
-    base = alt.Chart(table.reset_index()).encode(
-        x=alt.X(f"{COLUMNS['nodes_in_use_mean']}:Q", scale=alt.Scale(zero=False, padding=20)),
-        y=alt.Y(f"{COLUMNS['preferences_met']}:Q", scale=alt.Scale(domain=[0, 108], nice=False)),
-        color=alt.Color("kind:N", legend=alt.Legend(title=None, orient="bottom", labelLimit=0)),
-    )
-    line = base.transform_filter(alt.datum.kind != "shipped").mark_line().encode(order="index:Q")
-    points = base.mark_point(filled=True, size=60, opacity=1)
-    labels = base.mark_text(align="left", dx=6, dy=11).encode(text="label:N")
-    return alt.layer(line, points, labels).properties(width=480, height=260)
+def figure(table: pd.DataFrame) -> alt.HConcatChart:
+    """Plot nodes in use against preferences met: the whole sweep, and beside it the policies that pack."""
+    nodes = COLUMNS["nodes_in_use_mean"]
+    preferences = COLUMNS["preferences_met"]
+    table = table.reset_index()
+    packs = table[nodes] < 1.2 * table[nodes].min()
+    is_close = packs & (table[preferences] > 80)
+    # Each label stands once, and the two weights that spread most share a point.
+    whole = table.assign(label=table["label"].where(~is_close & (table["label"] != "-4"), ""))
+
+    def panel(rows: pd.DataFrame, title: str) -> alt.LayerChart:
+        base = alt.Chart(rows).encode(
+            x=alt.X(f"{nodes}:Q", scale=alt.Scale(zero=False, padding=25)),
+            y=alt.Y(f"{preferences}:Q", scale=alt.Scale(zero=False, padding=20, nice=False)),
+            color=alt.Color("kind:N", legend=alt.Legend(title=None, orient="bottom", labelLimit=0)),
+        )
+        line = base.transform_filter(alt.datum.kind != "shipped").mark_line().encode(order="index:Q")
+        points = base.mark_point(filled=True, size=60, opacity=1)
+        labels = base.mark_text(dy=-11).encode(text="label:N")
+        return alt.layer(line, points, labels).properties(title=title, width=300, height=240)
+
+    return alt.hconcat(panel(whole, "From spreading to packing"), panel(table[is_close], "The upper left corner"))
 
 
 def main() -> None:

@@ -264,7 +264,9 @@ class _WatchedFields:
 
     def __eq__(self, other: object) -> bool:
         """Equal the part that it was copied from, although its class differs."""
-        return isinstance(self, KubeModel) and isinstance(other, KubeModel) and self.to_dict() == other.to_dict()
+        if not isinstance(self, KubeModel) or not isinstance(other, KubeModel):
+            return False
+        return vars(self) == vars(other) and (self.model_extra or {}) == (other.model_extra or {})
 
     __hash__ = KubeModel.__hash__
 
@@ -295,12 +297,11 @@ def _watched_node(node: Node) -> Node:
     labels = _watched_copy("label", node.metadata.labels)
     annotations = _watched_copy("annotation", node.metadata.annotations)
     info = node.status.node_info
-    if info is not None:
-        info = _watched_part(_WatchedSystemInfo, info)
+    of_status = {} if info is None else {"node_info": _watched_part(_WatchedSystemInfo, info)}
     return node.replaced(
         metadata=_watched_part(_WatchedMetadata, node.metadata, labels=labels, annotations=annotations),
         spec=_watched_part(_WatchedSpec, node.spec),
-        status=_watched_part(_WatchedStatus, node.status, node_info=info),
+        status=_watched_part(_WatchedStatus, node.status, **of_status),
     )
 
 

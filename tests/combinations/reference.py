@@ -239,15 +239,17 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     }
     for family, values in distributions(run).items():
         expected |= summarise(family, values.values())
-    for resource in RESOURCES:
-        expected |= _resource_metrics(run, resource)
+    if "separate_periods" not in (run.scenario.replicates or {}):  # these end with their last arrival
+        for resource in RESOURCES:
+            expected |= _resource_metrics(run, resource)
     return expected | _placement_metrics(run)
 
 
 def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
     submissions = [job["t_submit_us"] for job in run.jobs.values()]
     first, last = min(submissions), max(submissions)
-    if first == last or run.scenario.windowed or run.scenario.replicates:
+    is_cut = run.scenario.windowed or set(run.scenario.replicates or ()) - {"separate_periods"}
+    if first == last or is_cut:
         return {}
     times = sorted({first, last, *(time for time in run.instants if first < time < last)})
     counts = [len(_nodes_up(run, time) & {pod["node"] for pod in run.holding(time)}) for time in times]
