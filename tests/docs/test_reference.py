@@ -151,9 +151,9 @@ def test_a_metric_returns_only_the_parts_that_it_declares(results: Path) -> None
 @pytest.mark.slow
 def test_every_column_of_a_report_is_described(results: Path, tmp_path: Path) -> None:
     # The run-time model of ``results`` rules out the lower bounds.
-    plain = ksched.evaluate("BestFit", results.parent / "trace", jobs=1, progress=False)
+    plain = ksched.evaluate("BestFit", results.parent / "trace", primary=["nodes_in_use_mean"], jobs=1, progress=False)
     plain.report(tmp_path, figures=False)
-    paths = [tmp_path / "tables" / "bounds.parquet", *(results / "report" / "tables").glob("*.parquet")]
+    paths = [*(tmp_path / "tables").glob("*.parquet"), *(results / "report" / "tables").glob("*.parquet")]
     tables = {path.stem: pq.read_schema(path).names for path in paths}
     assert tables == {name: expanded(table) for name, table in REPORT.items()}
 

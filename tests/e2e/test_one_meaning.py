@@ -118,7 +118,7 @@ def placements(pods):
 
 
 def by_evaluate(policy):
-    return ksched.evaluate({"mine": policy}, "trace", jobs=1, progress=False).table("pods")
+    return ksched.evaluate({"mine": policy}, "trace", output="out", jobs=1, progress=False).table("pods")
 
 
 def by_compare(policy):
@@ -133,11 +133,6 @@ def by_experiment(policy, **keys):
     return ksched.run_experiment("experiment.yaml", "out", jobs=1, progress=False).results.table("pods")
 
 
-def by_objective(policy):
-    outcome = ksched.Objective("trace", metric="job_wait_mean", isolate=False)(policy)
-    assert outcome.value == pytest.approx((96 + 97) / 6), outcome.error
-
-
 def by_tune(policy):
     tune = {"arguments": {"points": [9]}, "goal": "nodes_in_use_mean", "trials": 1, "train": {"seed": [3]}}
     policy = {"profile": policy} if isinstance(policy, str) else policy
@@ -149,7 +144,9 @@ def by_tune(policy):
 
 
 def by_capacity(policy):
-    ksched.capacity({"mine": policy}, "trace", target="job_wait_mean < 1m", around=0, jobs=1, progress=False)
+    ksched.capacity(
+        {"mine": policy}, "trace", target="job_wait_mean < 1m", around=0, output="out", jobs=1, progress=False
+    )
 
 
 def by_gym(policy):
@@ -177,7 +174,6 @@ ENTRY_POINTS = {
     by_evaluate: OBJECTS,
     by_compare: TEXTS,
     by_experiment: IN_YAML,
-    by_objective: OBJECTS,
     by_capacity: OBJECTS,
     by_explain: TEXTS,
     by_play: IN_YAML,
@@ -197,6 +193,15 @@ def test_a_simulation_gets_the_completed_profile(enter, spelling, profiles):
         shares = {"share0": ("b", 0), "share1": ("b", 1), "share2": ("a", 2), "share3": ("a", 3), "share4": ("b", 100)}
         assert placements(pods[pods["job"] != "gang"]) == shares
         assert set(pods["t_scheduled_us"][pods["job"] == "gang"] // 10**6) == {102}
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("spelling", OBJECTS)
+def test_an_objective_gives_the_waits_of_these_placements(spelling, profiles):
+    """It runs in another process, so only its value shows which profile it had."""
+    with ksched.Objective("trace", metric="job_wait_mean", isolate=False) as objective:
+        outcome = objective(spelled(spelling))
+    assert outcome.value == pytest.approx((96 + 97) / 6), outcome.error
 
 
 @pytest.mark.sample(4)

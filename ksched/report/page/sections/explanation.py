@@ -31,10 +31,13 @@ _MOST_OFFSET = 0.1
 """If parts in the other direction exceed this share of a difference, shares of it mislead."""
 
 
+def _is_about_times(comparison: Comparison) -> bool:
+    """Return whether a difference in wait or JCT explains the answer, rather than being a side effect."""
+    return comparison.question.topic not in (PLACEMENT, COST)
+
+
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
-    if comparison.question.topic in (PLACEMENT, COST):
-        return None
     column = answer_column(comparison)
     policies = focused_policies(comparison) or comparison.policies[1:]
     is_about_jct = "completion" in column.metric
@@ -49,7 +52,7 @@ def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
 
 def cause(comparison: Comparison, workload: str) -> str:
     """Name the group whose share of the difference most exceeds its share of the jobs, and who fares otherwise."""
-    if (chosen := explained(comparison, workload)) is None:
+    if not _is_about_times(comparison) or (chosen := explained(comparison, workload)) is None:
         return ""
     policy, metric = chosen
     parts = comparison.causes(policy, workload).query("metric == @metric")
@@ -129,6 +132,8 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     figure = Figure("causes", title, _CAUSE_CAPTION, spec)
     columns = ["policy", *(name for name in data.columns if name != "policy")]
     sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
+    if not _is_about_times(comparison):
+        return Section("Which jobs wait more or less", [], (), [figure], {"causes": data[columns]})
     return Section("Where the difference comes from", sentences, (), [figure], {"causes": data[columns]}, is_open=True)
 
 
