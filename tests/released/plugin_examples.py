@@ -49,6 +49,8 @@ def replayed(path):
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
         "Shortest": (reference, _ESTIMATES),
     }.get(name, (reference, {}))
+    # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.
+    policy = ({"profile": policy} if isinstance(policy, str) else policy) | {"disable": ["GpuShare"]}
     jobs = pd.DataFrame(JOBS)
     result = ksched.evaluate({"example": policy}, jobs, nodes=pd.DataFrame(NODES), jobs=1, progress=False, **keys)
     pods = result.table("pods")
