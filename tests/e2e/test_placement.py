@@ -14,8 +14,8 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.report import metric
-from ksched.report.analysis.bounds import bounds_of
 from ksched.report.page import summary
+from ksched.report.page.sections.explanation import bounds_of
 
 pytestmark = pytest.mark.slow
 
