@@ -10,7 +10,7 @@ from typing import Any
 from ksched.objects import KubeObject, PodSpec
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
-from ksched.objects.resources import containers_limits, pod_requests
+from ksched.objects.resources import pod_limits, pod_requests
 from ksched.objects.wellknown import GANG
 from ksched.runs.replay_options import claims_gpus
 from ksched.traces import Trace
@@ -60,7 +60,7 @@ class ClusterTraits:
             has_gangs |= isinstance(obj, CoschedulingGroup)
             for pod in _pods_and_templates(obj):
                 has_gangs |= pod.metadata is not None and GANG in pod.metadata.annotations
-                amounts = containers_limits(pod.spec) | pod_requests(pod.spec)  # requests default to limits
+                amounts = pod_limits(pod.spec) | pod_requests(pod.spec)  # requests default to limits
                 shares_gpus |= amounts.get(GPU_MILLI, 0) % MILLI_PER_GPU > 0
         return cls(shares_gpus, has_gangs)
 

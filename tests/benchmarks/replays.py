@@ -149,7 +149,7 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
     elif name == "kth":
         traces("edit", "swf:KTH-SP2-1996-2.1-cln@10", "--to", "170d")
     elif name == "huawei":
-        traces("convert", "huawei")
+        traces("edit", "huawei", "--to", "16d")
     elif name == "million":
         traces("convert", "alibaba-2018", output="hour")
         traces("edit", "hour", "--to", "20m")
