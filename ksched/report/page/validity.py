@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.common.significance import fewest_replicates
 from ksched.question import PLACEMENT, replicates_for
-from ksched.report.analysis.advantages import ignored_preferences
+from ksched.report.analysis.advantages import ignored_preferences, impossible_preferences
 from ksched.report.analysis.comparison import PRIMARY, Comparison
 from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
 from ksched.report.analysis.periods import CONGESTED, UNTESTED_METRIC
@@ -44,6 +44,7 @@ def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[
     ``short`` has the texts that replace notes of an import where a run repeats them; an empty one omits the note.
     """
     found = [*_incomplete(comparison), *_without_values(comparison), *ignored_preferences(comparison.results)]
+    found += impossible_preferences(comparison.results)
     found += [*_of_imports(comparison), *rule_warnings(comparison)]
     found += of_runs(comparison, short)
     if cannot_separate(comparison):
