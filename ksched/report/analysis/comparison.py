@@ -246,7 +246,7 @@ class Comparison:
         gaps: dict[str, Gap] = {}
         for other in (other for other in self.policies if other != policy):
             values = {policy: own, other: self.mean(other, workload, metric, part)}
-            if gap := self._loads.shortfall(workload, self.metrics[metric], values):
+            if gap := self._loads.shortfall(workload, self.metrics[metric], part, values):
                 gaps[other] = gap
         return gaps
 
@@ -593,7 +593,7 @@ def _mark_incomparable(
         favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
         values = {policy: row["value"], baseline: row["baseline"]}
         favoured_first = {favoured: values[favoured]} | values
-        gap = gaps[favoured] or collected.loads.shortfall(workload, known[row["metric"]], favoured_first)
+        gap = gaps[favoured] or collected.loads.shortfall(workload, known[row["metric"]], row["part"], favoured_first)
         row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
         if not row["comparable"] and gap:
             row["note"] = "; ".join(filter(None, [row["note"], f"{favoured} {gap.fault}"]))

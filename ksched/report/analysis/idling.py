@@ -63,7 +63,7 @@ class Loads:
             if covers != "total" or run.run.is_window_of_replay:
                 self._by_seed.setdefault((workload, policy, covers), {})[seed] = _load(run, covers)
 
-    def shortfall(self, workload: str, metric: Metric, values: dict[str, float]) -> Shortfall | None:
+    def shortfall(self, workload: str, metric: Metric, part: str, values: dict[str, float]) -> Shortfall | None:
         """Return how far the first of two policies idled, if that may explain its better value; otherwise None."""
         (policy, value), (other, other_value) = values.items()
         gain = other_value - value if metric.better == "lower" else value - other_value
@@ -78,7 +78,10 @@ class Loads:
         # Work that the other policy had to repeat is not missing from this one.
         load = np.sum([own[seed].held for seed in seeds], axis=0)
         other_load = np.sum([others[seed].useful for seed in seeds], axis=0)
-        share = float(np.min(load[other_load > 0] / other_load[other_load > 0], initial=1.0))
+        is_relevant = other_load > 0
+        if part in REQUEST and not metric.name.startswith("stranded"):  # capacity is stranded by other resources
+            is_relevant &= np.array(_MEASURES) == REQUEST[part]
+        share = float(np.min(load[is_relevant] / other_load[is_relevant], initial=1.0))
         relative_gain = gain / max(abs(value), abs(other_value))
         if 1 - share > max(min(MOST_IDLING, _EXPLAINED_SHARE * relative_gain), 1e-9):
             return Shortfall("load", share, 1.0)

@@ -104,7 +104,7 @@ class Values:
         means = self.means()
         for key in (key for key in means if key[1:] == (policy, metric.name, part)):
             values = {policy: means[key], baseline: means.get(key._replace(policy=baseline), math.nan)}
-            if gap := self._loads.shortfall(key.workload, metric, values):
+            if gap := self._loads.shortfall(key.workload, metric, part, values):
                 return key.workload, gap
         return None
 

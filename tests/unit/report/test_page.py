@@ -390,10 +390,10 @@ def test_the_command_prints_the_table_and_writes_the_page(
     shutil.copytree(small, directory)
     report(directory, baseline="free-memory", figures=False)
     short = capsys.readouterr().out
-    assert "lower mean wait than free-memory" in " ".join(short.split()) and len(short.splitlines()) <= 30
+    assert "lower mean job wait than free-memory" in " ".join(short.split()) and len(short.splitlines()) <= 30
     report(directory, baseline="free-memory", figures=False, verbose=True)
     out = capsys.readouterr().out
-    assert "the difference from free-memory" in " ".join(out.split())
+    assert "change from free-memory" in " ".join(out.split())
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
 
 
