@@ -65,7 +65,7 @@ def test_the_rules_themselves_can_be_compared(tmp_path):
 
 def test_a_policy_without_gpu_devices_is_named(tmp_path):
     make_trace(tmp_path, [{"gpu_count": 1, "gpu_milli": 600}], [{"gpu_count": 2}])
-    comparison = compared(tmp_path, {"devices": {"plugins": ["GpuShare"]}, "totals": {}})
+    comparison = compared(tmp_path, {"devices": {}, "totals": {"disable": ["GpuShare"]}})
     assert "Only under totals can a pod's GPU share span" in " ".join(warnings(comparison))
 
 
