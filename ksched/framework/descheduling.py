@@ -58,14 +58,6 @@ class Selector(CamelOptions):
         )
 
 
-class StrategyArgs(CamelOptions):
-    """Arguments of a ported strategy, which may have values that ksched runs and upstream refuses."""
-
-    def upstream_errors(self) -> list[str]:
-        """List what upstream's validation objects to. Each becomes a warning."""
-        return []
-
-
 @dataclass
 class Eviction:
     """The outcome of one eviction. It has ``failed`` if the evictor, a limit or a disruption budget refused it."""

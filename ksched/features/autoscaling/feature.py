@@ -20,8 +20,8 @@ from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
 from ksched.features.autoscaling.recorded import protecting_bare_pods, recorded_groups, without_nodes
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
-from ksched.framework.descheduling import StrategyArgs
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.strategy_args import StrategyArgs
 from ksched.objects.core.node import Node
 from ksched.objects.manifests import parse
 from ksched.objects.node_labels import BETA_LABELS, with_well_known_labels

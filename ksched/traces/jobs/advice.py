@@ -95,7 +95,7 @@ def missing_submission(rows: Rows, ignored: Collection[str]) -> InputError:
 def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken | None = None) -> str | None:
     """Name the options that read the best candidate for a meaning; None if no column suits it."""
     name = option.removeprefix("nodes.")
-    named = [key for key in ignored if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
+    named = named_like(name, ignored)
     named.sort(key=lambda key: (not re.search(_REQUESTED, key), not re.search(_ALLOCATED, key)))
     if name in _TIMES:
         named.sort(key=lambda key: rows.text(key).null_count > len(rows) / 2)
@@ -112,6 +112,11 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     text = f"if {best} is, give --column {quoted}" + (f" --unit {option}={unit}" if unit else "")
     more = ", ".join(column for column, _ in others[: _MOST_OFFERED - 1])
     return text + (f" (also possible: {more})" if more else "")
+
+
+def named_like(name: str, keys: Iterable[str]) -> list[str]:
+    """Select the columns whose names suggest a meaning."""
+    return [key for key in keys if re.search(_WORDS[name], key) and not re.search(_EXCLUDED[name], key)]
 
 
 def _is_count(rows: Rows, key: str) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from ksched.errors import InputError
-from ksched.traces.jobs.advice import is_time
+from ksched.traces.jobs.advice import is_time, named_like
 from ksched.traces.jobs.cells import amounts
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import JobRows
@@ -56,7 +56,11 @@ def further_times(
 
     ends = [end for end in _named(rows, "end", ignored, units) if _follows(rows, end, arrival)]
     if ends:
-        found["end"] = min(ends, key=lambda end: rows.text(end.column).null_count)
+        end = min(ends, key=lambda end: rows.text(end.column).null_count)
+        others = (Taken(_MEANINGS["end"], rows.names[key]) for key in named_like("end", ignored))
+        fuller = (other for other in others if rows.text(other.column).null_count < rows.text(end.column).null_count)
+        if not any(_follows(rows, other, arrival) for other in fuller):  # otherwise the import offers both
+            found["end"] = end
     elif run := next((run for run in _named(rows, "run", ignored, units) if _is_duration(rows, run)), None):
         found["run"] = run
     return found
@@ -87,11 +91,13 @@ def _is_duration(rows: Rows, run: Taken) -> bool:
 
 def endless_warning(jobs: JobRows, ignored: Collection[str]) -> str | None:
     """Warn if no job ever ends, and name a column of later times if there is one."""
-    if jobs.has_run.any():
+    is_intended = any(name in jobs.chosen and name not in jobs.taken for name in ("run", "end"))  # as in --column run=
+    if jobs.has_run.any() or is_intended:
         return None
     rows = jobs.rows
     arrival = jobs.taken.get("submit") or jobs.taken["start"]
-    candidates = (Taken(_MEANINGS["end"], rows.names[key]) for key in ignored if key not in rows.conflicting)
+    varied = (key for key in ignored if key not in rows.conflicting and len(rows.text(key).unique()) > 1)
+    candidates = (Taken(_MEANINGS["end"], rows.names[key]) for key in varied)
     later = next((end.column for end in candidates if _follows(rows, end, arrival)), None)
     if later is not None:
         remedy = f"if {later} has their ends, give --column end={later}"

@@ -94,7 +94,7 @@ CASES = {
     "selectors": (SSD | SNAPSHOT, {}, without("NodeAffinity"), "constraints", "NodeAffinity"),
     "GPU models": (MODEL | INFLATE, {}, without("NodeAffinity"), "constraints", "NodeAffinity"),
     "pods per node": (APART, {}, without("OnePodPerNode"), "constraints", "1 pod was"),
-    "GPU shares": (SHARES, "GpuShare", {}, "gpu-devices", "1 pod was"),
+    "GPU shares": (SHARES, {}, without("GpuShare"), "gpu-devices", "1 pod was"),
     "a rack": (RACK, IN_RACKS, {}, "topology", "another rack"),
     "a queue": (TEAMS, kueue(a=quota(1), b=quota(2)), {}, "quotas", "queue a held 2 CPUs, 1 above its quota of 1"),
     "a cohort": (TEAMS, kueue(a=LENDING, b=LENDING), {}, "quotas", "cohort all held 4 CPUs, 2 above its quota of 2"),
