@@ -64,11 +64,13 @@ def pair_events(table: InputTable, taken: Mapping[str, Taken], ignored: Collecti
     kinds = [column_key(chosen)] if chosen else _kind_columns(rows, taken, ignored)
     if not kinds:
         return False
-    times = copy(clock).read(replace(rows, notes={}), time)[0]
+    times, has_time = copy(clock).read(replace(rows, notes={}), time)
     events = _find(rows, kinds, _identifier_columns(rows, taken, ignored), times, is_chosen=bool(chosen))
     if events is None:
         return False
 
+    hint = "remove the row if the job was never deleted"
+    rows.refuse(events.deletes & ~has_time, time.column, "is empty in the row of a deletion", hint)
     seconds, is_paired = _lifetimes(rows, events, times)
     derived = f"{time.column} of the deletion minus that of the creation"
     text = f"rows are events, paired by {rows.names[events.identifier]}; a job without a deletion runs on"

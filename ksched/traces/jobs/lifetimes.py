@@ -99,6 +99,8 @@ def endless_warning(jobs: JobRows, ignored: Collection[str]) -> str | None:
     varied = (key for key in ignored if key not in rows.conflicting and len(rows.text(key).unique()) > 1)
     candidates = (Taken(_MEANINGS["end"], rows.names[key]) for key in varied)
     later = next((end.column for end in candidates if _follows(rows, end, arrival)), None)
+    if later is None:  # one invalid cell hides a column's times, and reading it names that cell
+        later = next((end.column for end in _named(rows, "end", ignored, {})), None)
     if later is not None:
         remedy = f"if {later} has their ends, give --column end={later}"
     elif read := jobs.taken.get("run") or jobs.taken.get("end"):

@@ -154,3 +154,14 @@ def test_times_in_fractions_of_days_get_a_warning():
     table = pd.DataFrame({"starttime": np.arange(20) / 10, "endtime": np.arange(20) / 10 + 0.25, "cpu": 1})
     (warning,) = warnings_of(from_jobs(table))
     assert "--unit start=days --unit end=days" in warning
+
+
+def test_a_deletion_without_a_time_is_refused():
+    rows = [(1, 0, 0), (1, None, 1), (2, 3, 0), (2, 9, 1)]
+    with pytest.raises(InputError, match="is empty in the row of a deletion"):
+        from_jobs(pd.DataFrame(rows, columns=["vmid", "time", "type"]).assign(cpu=1))
+
+
+def test_a_departure_with_an_invalid_cell_is_named():
+    (warning,) = warnings_of(from_jobs(arriving().assign(deleted_at=["500", "40", "110", "oops"])))
+    assert "--column end=deleted_at" in warning
