@@ -407,7 +407,9 @@ class PodView:
         if affinity is None or affinity.node_affinity is None:
             return False
         for term in affinity.node_affinity.preferred_during_scheduling_ignored_during_execution:
-            for wanted in term.preference.match_expressions if term.preference else ():
+            if term.preference is None:
+                continue
+            for wanted in term.preference.match_expressions:
                 if wanted.key == key and requirement_matches(wanted.operator, wanted.values, value):
                     return True
         return False

@@ -98,8 +98,14 @@ class NewRows(RowOwner):
 
     def _create(self, submission: Submission, names: Iterable[str], positions: Sequence[int]) -> None:
         """Create rows of one submission, and offer them to the scheduler."""
-        by_name, by_uid, objects, new_uid = self._store.rows, self._by_uid, self._store.by_name, self._names.uid
-        now, indexes, number, rows = self._kernel.now, submission.arrival.indexes, len(self._log), []
+        by_name = self._store.rows
+        by_uid = self._by_uid
+        objects = self._store.by_name
+        new_uid = self._names.uid
+        now = self._kernel.now
+        indexes = submission.arrival.indexes
+        number = len(self._log)
+        rows = []
         for name, position in zip(names, positions, strict=True):
             if name in by_name or name in objects:
                 raise NeedsFullModel(f"two pods are named {name}")
