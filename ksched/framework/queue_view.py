@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
 from copy import copy
+from itertools import groupby
 from operator import attrgetter
+from typing import Any
 
 import numpy as np
 
 from ksched.common.times import virtual_time
 from ksched.framework.queue import QueuedPod, SchedulingQueue
-from ksched.framework.queue.entries import NO_SLOT, Listing
+from ksched.framework.queue.entries import NO_SLOT, Entry, Listing, Place
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.pod_columns import PodColumns
@@ -29,12 +31,11 @@ class QueuedPods(PodColumns):
 
     def __init__(self, waiting: Iterable[tuple[str, QueuedPod]], now: int) -> None:
         waiting = list(waiting)
-        listing = Listing.of([place for place, _ in waiting], [queued for _, queued in waiting])
-        self._list(listing, ListedPods(), now)
+        listed = ListedPods()
+        self._list(Listing.of([queued for _, queued in waiting], [place for place, _ in waiting], listed), listed, now)
 
     def _list(self, listing: Listing, listed: ListedPods, now: int) -> QueuedPods:
-        slots = listed.slots(list(map(attrgetter("pod"), listing.entries)))
-        self._select(listed.store, slots)
+        self._select(listed.store, listing.slots)
         self._now = now
         self._made["place"] = readonly(listing.places)
         self._made["attempts"] = readonly(listing.attempts)
@@ -200,7 +201,7 @@ class OtherPodsView:
         self.started: Callable[[str], int] = virtual_time
         self.head_start_s: Callable[[PodView], float] = lambda pod: 0.0
         """Returns the saved work that a pod begins with, less the overhead of its start."""
-        self.not_admitted: Callable[[], Listing | None] = lambda: None
+        self.not_admitted: Callable[[ListedPods], Listing | None] = lambda listed: None
         """Returns the pods that a job policy keeps out of the queue: one object for as long as they are the same."""
         self.before_listing: Callable[[], object] = lambda: None
         """Completes the queue, if pods may have bypassed it."""
@@ -208,7 +209,8 @@ class OtherPodsView:
         self.unshown_queue: str | None = None
         """The warning for a plugin that reads the queue, if that is another scheduler's."""
         self._queued = QueuedPods((), 0)
-        self._entries: list[QueuedPod] = []
+        self._active: list[Entry] = []
+        """The entries of the active queue that ``_queued`` begins with."""
         self._queue_version: tuple[Hashable, int] | None = None
         self._held_back: Listing | None = None
         self._placed = PlacedPods(table)
@@ -227,24 +229,37 @@ class OtherPodsView:
         return found._without(placing) if current is not None and current.waits else found
 
     def _refresh(self, queue: SchedulingQueue, now: int) -> None:
+        if self._listed.store.is_sparse(len(self._queued)):
+            self._listed = ListedPods()
+            self._queue_version = None
         before = self._queue_version
         rest, active = self._queue_version = queue.version()
-        held_back = self.not_admitted()
+        held_back = self.not_admitted(self._listed)
         if before is not None and before[0] == rest and held_back is self._held_back:
             taken = before[1] - active
             if not taken:
                 return
             # Only the active queue became shorter: mostly because its first pods were taken.
-            if not any(entry.waits or entry.slot != NO_SLOT for entry in self._entries[:taken]):
-                del self._entries[:taken]
+            if all(map(_has_left, self._active[:taken])):
+                del self._active[:taken]
                 self._queued = self._queued._only(slice(taken, None))
                 return
-        listing = queue.listing()
+        entries = queue.entries()
+        parts = [Listing.of([], [], self._listed)]
+        for place, own in entries.items():
+            parts += [self._listing(queue, place, list(run)) for _, run in groupby(own, type)]
         if held_back is not None:
-            listing = listing.followed_by(held_back)
+            parts.append(held_back)
         self._held_back = held_back
-        self._entries = listing.entries
-        self._queued = QueuedPods.__new__(QueuedPods)._list(listing, self._listed, now)
+        self._active = entries[Place.ACTIVE]
+        self._queued = QueuedPods.__new__(QueuedPods)._list(Listing.joined(parts), self._listed, now)
+
+    def _listing(self, queue: SchedulingQueue, place: Place, run: list[Any]) -> Listing:
+        """List neighbouring entries that are all bundles or all single pods."""
+        if isinstance(run[0], QueuedPod):
+            return Listing.of(run, np.full(len(run), place.value), self._listed)
+        slots = np.concatenate([bundle.slots for bundle in run])
+        return queue.members.listing(slots, np.full(len(slots), place.value), self._listed)
 
     def running(self, now: int) -> RunningPods:
         """Return the pods that have a node."""
@@ -256,3 +271,7 @@ class OtherPodsView:
         if has_changed:
             self._running._show(self._placed)
         return self._running
+
+
+def _has_left(entry: Entry) -> bool:
+    return isinstance(entry, QueuedPod) and not entry.waits and entry.slot == NO_SLOT

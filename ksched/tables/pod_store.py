@@ -62,11 +62,7 @@ class ListedPods:
         self._slots: dict[PodView, int] = {}
 
     def slots(self, pods: Sequence[PodView]) -> IntArray:
-        """Return the slots of the list's current pods, and add those that are new to the store."""
-        if self.store.is_sparse(len(pods)):
-            kept = sorted(self._slots[pod] for pod in pods if pod in self._slots)
-            self.store = self.store.only(np.array(kept, dtype=np.intp))
-            self._slots = {pod: slot for slot, pod in enumerate(self.store.pods)}
+        """Return the slots of pods, and add those that are new to the store."""
         slots = np.fromiter(map(self._slots.get, pods, repeat(-1)), np.intp, len(pods))
         for position in (slots < 0).nonzero()[0].tolist():
             slots[position] = self._slots[pods[position]] = len(self.store.pods)

@@ -3,10 +3,12 @@
 from collections import Counter
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import ksched
 from ksched.framework.cache import SchedulerCache
+from ksched.framework.queue_view import OtherPodsView
 from ksched.tables import PodView
 from ksched.testing import Cluster, make_node, make_pod
 
@@ -87,3 +89,61 @@ def test_a_changed_annotation_is_shown_and_retries_waiting_pods():
             blocker = cluster.until("first is Running")
         cluster.apply(annotated(blocker, "yes"))
         assert cluster.until(f"{waiting.name} is Running", within="20s").spec.node_name == "n"
+
+
+@pytest.fixture
+def compared_listings(monkeypatch):
+    """Compare every ``cycle.queue`` with a listing that visits each pod, and count the kinds of pod that were shown."""
+    shown = Counter()
+    queued = OtherPodsView.queued
+
+    def held_back(reports):
+        ids = [] if reports._order is None else np.array(reports._order[0])[reports._order[1]].tolist()
+        ranks = {number: rank for rank, number in enumerate(ids)}
+        jobs = reports._planner.store.by_key.values()
+        for job in sorted(jobs, key=lambda job: (ranks.get(job.id, len(ranks)), -job.row.priority, job.id)):
+            for pod in job.held_back():
+                shown["held back"] += 1
+                yield pod, "unschedulable", reports.attempts.get(pod.uid, 0), round(job.row.submit_s * 1e9)
+
+    def compared(view, now, placing):
+        found = queued(view, now, placing)
+        if view.queue is not None:
+            waiting = [(place, entry) for place, entry in view.queue.waiting() if entry.pod.uid != placing]
+            shown.update(f"bundled, {place}" for place, entry in waiting if entry.slot >= 0)
+            expected = [(entry.pod, place, entry.attempts, entry.first_seen) for place, entry in waiting]
+            if reports := getattr(view.not_admitted, "__self__", None):
+                expected += held_back(reports)
+            expected = [(pod, place, attempts, (now - since) / 1e9) for pod, place, attempts, since in expected]
+            assert list(zip(found.pods, found.place, found.attempts, found.waited_s, strict=True)) == expected
+            assert found.request("cpu").tolist() == [pod.requests.get("cpu", 0) for pod in found.pods]
+        return found
+
+    monkeypatch.setattr(OtherPodsView, "queued", compared)
+    return shown
+
+
+class ReadsTheQueue:
+    name = "ReadsTheQueue"
+
+    def score(self, cycle, pod, nodes):
+        return (nodes.name_ranks + len(cycle.queue)) % 7
+
+
+@pytest.mark.parametrize("full_model", [False, True])
+@pytest.mark.parametrize("order", [None, "ShortestJobFirst", "ShortestRemainingTime"])
+def test_the_queue_follows_a_backlog(compared_listings, order, full_model):
+    random = np.random.default_rng(5)
+    jobs = {"submit": random.uniform(0, 60, 330).round(1), "run": random.integers(2, 12, 330), "mem_gb": 1}
+    jobs |= {"cpu": random.choice([1, 2, 3], 330), "priority": random.choice([0, 0, 0, 10], 330)}
+    policy = [ReadsTheQueue, *filter(None, [order])]
+    options = {"replay": {"estimates": "run-time"}, "cluster": {"full_model": full_model}}
+    nodes = [{"name": name, "cpu": 8, "mem_gb": 64} for name in "ab"]
+    ksched.evaluate({"mine": policy}, pd.DataFrame(jobs), nodes=nodes, jobs=1, progress=False, **options)
+    assert compared_listings["held back" if order else "bundled, backoff"] > 1000
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", range(100, 124))
+def test_the_queue_follows_a_random_experiment(compared_listings, seed):
+    assert first_false_view(seed) is None

@@ -101,6 +101,7 @@ class JobEvents:
             job.pods[uid] = PodView(new)
             if new.spec.resource_claims:
                 self._show_claims(job.pods[uid])
+            self._store.mark_unseen([job])
             self._reports.version += 1
             if old.spec is not new.spec and old.spec != new.spec:
                 self.touch(job)

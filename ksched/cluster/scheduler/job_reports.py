@@ -6,17 +6,16 @@ from array import array
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-import numpy as np
-
 from ksched.cluster.scheduler.group_cycle import rejected
 from ksched.cluster.scheduler.state import SchedulerState
-from ksched.framework import Decision, JobPlan, JobTable, Outcome, QueuedPod, Status
+from ksched.framework import Decision, JobPlan, JobTable, Outcome, Status
+from ksched.framework.jobs.held_back import HeldBackPods
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.framework.queue.entries import Listing
-from ksched.sim.kernel import SECOND
 from ksched.tables import NODE, PodView
 from ksched.tables.arrays import IntArray
+from ksched.tables.pod_store import ListedPods
 
 
 class JobEvent(NamedTuple):
@@ -47,6 +46,7 @@ class JobReports:
         self.version = 0
         """Changes with the pods that wait."""
         self._listed: tuple[object, Listing | None] = (None, None)
+        self._held_back = HeldBackPods(planner.store, self.attempts)
         self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
         """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
         self._state = state
@@ -118,20 +118,11 @@ class JobReports:
                     for victim, _ in own.values():
                         recorder.preempted(PodView(state.known(victim) or victim.pod), pod)
 
-    def not_admitted(self) -> Listing | None:
+    def not_admitted(self, listed: ListedPods) -> Listing | None:
         """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan; None without any."""
-        version = (self.version, self._state.progress.version)
+        version = (self.version, self._state.progress.version, listed)
         if self._listed[0] != version:
-            ids = [] if self._order is None else np.array(self._order[0])[self._order[1]].tolist()
-            ranks = {number: rank for rank, number in enumerate(ids)}
-            entries = []
-            jobs = self._planner.store.by_key.values()
-            for job in sorted(jobs, key=lambda job: (ranks.get(job.id, len(ranks)), -job.row.priority, job.id)):
-                for pod in job.held_back():
-                    queued = QueuedPod(pod, round(job.row.submit_s * SECOND))
-                    queued.attempts = self.attempts.get(pod.uid, 0)
-                    entries.append(queued)
-            self._listed = (version, Listing.of(["unschedulable"] * len(entries), entries) if entries else None)
+            self._listed = (version, self._held_back.listing(listed, self._order))
         return self._listed[1]
 
     def _default_reason(self, job: Job) -> tuple[str, str]:
@@ -157,6 +148,7 @@ class JobReports:
 
     def _failed_attempt(self, pod: PodView, status: Status) -> Decision:
         attempt = self.attempts[pod.uid] = self.attempts.get(pod.uid, 0) + 1
+        self._planner.store.mark_unseen([self._planner.store.by_pod[pod.uid]])
         nodes = self._state.cache.table.n
         return rejected(Decision(pod, Outcome.UNSCHEDULABLE, self._kernel.now, attempt, nodes, 0), status)
 

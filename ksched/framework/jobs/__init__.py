@@ -8,6 +8,7 @@
   it.
 - ``columns.py``: the job table's arrays, each kept current from its first use; a policy gets copies, which it may
   keep.
+- ``held_back.py``: the pods of waiting jobs, as ``cycle.queue`` lists them.
 - ``plugins/ksched_plugins/backfilling/bookings.py``: the reservations of EASY and conservative backfilling, on a
   timeline per node.
 

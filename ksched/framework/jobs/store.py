@@ -130,6 +130,8 @@ class JobStore:
         """The jobs with admitted pods that have no node, which the table's column ``stalled`` marks."""
         self.changed: dict[Job, None] = {}
         """The jobs that changed since the last plan."""
+        self.unseen: dict[Job, None] | None = None
+        """The jobs that changed since ``cycle.queue`` last listed their pods; None for all."""
         self._hidden: set[Job] = set()
         """The jobs that are left out of the job table."""
         self.successors: dict[str, dict[str, Successor]] = {}
@@ -272,6 +274,8 @@ class JobStore:
             return
         dirty = self.dirty
         self.dirty = {}
+        if self.unseen is not None:
+            self.mark_unseen(dirty)
         for job in dirty:
             self.states.pods_changed(job)
             if job.state is not GONE:
@@ -287,6 +291,13 @@ class JobStore:
             job = next(iter(self.states.absent))
             self.states.move(job, GONE)
             self._drop(job)
+
+    def mark_unseen(self, jobs: Iterable[Job]) -> None:
+        """Note that the pods which some jobs hold back may have changed."""
+        if self.unseen is not None:
+            self.unseen |= dict.fromkeys(jobs)
+            if len(self.unseen) > 2 * len(self.by_key):  # do not keep ended jobs for a reader that never returns
+                self.unseen = None
 
     def _drop(self, job: Job) -> None:
         self.stalled.discard(job)

@@ -11,7 +11,8 @@ import numpy as np
 
 from ksched.common.row_store import RowStore
 from ksched.tables import PodView
-from ksched.tables.arrays import BoolArray, Int64Array, StrArray
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray, StrArray
+from ksched.tables.pod_store import ListedPods
 
 if TYPE_CHECKING:
     from ksched.framework.queue.requeueing import Change, Interest
@@ -87,26 +88,24 @@ class QueuedPod:
 class Listing(NamedTuple):
     """Waiting pods in their order, with the values that they have now: the queue changes its entries later."""
 
-    places: StrArray
-    entries: list[QueuedPod]
+    slots: IntArray
+    """Of the pods in the :class:`ListedPods` that the listing was made for."""
     attempts: Int64Array
     first_seen: Int64Array
+    places: StrArray
 
     @classmethod
-    def of(cls, places: Sequence[str] | StrArray, entries: list[QueuedPod]) -> Listing:
-        """Read the values of entries."""
+    def of(cls, entries: Sequence[QueuedPod], places: Sequence[str] | StrArray, listed: ListedPods) -> Listing:
+        """Read the values of single pods."""
+        slots = listed.slots(list(map(attrgetter("pod"), entries)))
         attempts = np.fromiter(map(attrgetter("attempts"), entries), np.int64, len(entries))
         first_seen = np.fromiter(map(attrgetter("first_seen"), entries), np.int64, len(entries))
-        return cls(np.asarray(places, dtype=np.str_), entries, attempts, first_seen)
+        return cls(slots, attempts, first_seen, np.asarray(places, dtype=np.str_))
 
-    def followed_by(self, other: Listing) -> Listing:
-        """Append another listing."""
-        return Listing(
-            np.concatenate([self.places, other.places]),
-            self.entries + other.entries,
-            np.concatenate([self.attempts, other.attempts]),
-            np.concatenate([self.first_seen, other.first_seen]),
-        )
+    @classmethod
+    def joined(cls, parts: Sequence[Listing]) -> Listing:
+        """Append listings to each other."""
+        return cls(*map(np.concatenate, zip(*parts, strict=True)))
 
 
 class Bundle:
@@ -204,6 +203,9 @@ class Members(RowStore):
     reported: Int64Array
     is_unsigned: Int64Array
     """Whether its signature was discarded."""
+    first_seen: Int64Array
+    listed: Int64Array
+    """Its slot in the latest :meth:`listing`; NO_SLOT if it is new or has been updated since."""
 
     _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended", "reported")
 
@@ -212,6 +214,7 @@ class Members(RowStore):
         self.kinds = Kinds()
         self.pods: dict[int, QueuedPod] = {}
         """By slot."""
+        self._listed_in: ListedPods | None = None
 
     def add(self, queued: QueuedPod, signature: Hashable) -> Int64Array:
         """Move a pod's state into the columns and return its slot, int64[1]."""
@@ -221,6 +224,8 @@ class Members(RowStore):
             getattr(self, name)[slot] = getattr(queued, name)
         self.kind[slot] = self.kinds.number(signature, queued.plugins)
         self.is_unsigned[slot] = False
+        self.first_seen[slot] = queued.first_seen
+        self.listed[slot] = NO_SLOT
         queued.place = Place.UNSCHEDULABLE
         return np.array([slot])
 
@@ -240,6 +245,15 @@ class Members(RowStore):
         del self.pods[slot]
         self.release(slot)
         return queued
+
+    def listing(self, slots: Int64Array, places: StrArray, listed: ListedPods) -> Listing:
+        """Read the values of members. Only those that ``listed`` does not know are visited one by one."""
+        if listed is not self._listed_in:
+            self._listed_in = listed
+            self.listed[:] = NO_SLOT
+        new = slots[self.listed[slots] == NO_SLOT]
+        self.listed[new] = listed.slots([self.pods[slot].pod for slot in new.tolist()])
+        return Listing(self.listed[slots], self.attempts[slots], self.first_seen[slots], places)
 
     def unsign(self, slot: int) -> None:
         """Discard a member's signature, so that its next attempt is made individually."""

@@ -11,14 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
-from itertools import groupby
-from operator import attrgetter
-from typing import Any, cast
+from typing import Any
 
 import numpy as np
 
 from ksched.framework.events import ClusterEvent, EventToRegister
-from ksched.framework.queue.entries import NO_SLOT, Bundle, Entry, Listing, Members, Place, QueuedPod
+from ksched.framework.queue.entries import NO_SLOT, Bundle, Entry, Members, Place, QueuedPod
 from ksched.framework.queue.requeueing import (
     Change,
     Interest,
@@ -251,6 +249,7 @@ class SchedulingQueue:
         queued.pod = pod
         self._replaced += 1
         if queued.slot != NO_SLOT:
+            self.members.listed[queued.slot] = NO_SLOT
             if not may_help:
                 return
             self.members.unsign(queued.slot)
@@ -563,39 +562,18 @@ class SchedulingQueue:
         rest = tuple([(place.entered, place.size) for place in places])
         return (self._active.entered, self._replaced, rest), self._active.size
 
-    def waiting(self) -> Iterator[tuple[str, QueuedPod]]:
-        """Yield (location, pod) for every queued pod, next first: active, backoff, unschedulable or gated."""
-        groups = (
-            (Place.ACTIVE, self._pods_in(self._active.entries())),
-            (Place.BACKOFF, self._backing_off()),
-            (Place.UNSCHEDULABLE, self._pods_in(self._parked.entries())),
-            (Place.GATED, self._pods_in(self._gated.entries())),
-        )
-        return ((place.value, queued) for place, pods in groups for queued in pods)
-
-    def listing(self) -> Listing:
-        """List what :meth:`waiting` yields, without bringing the objects of bundled pods up to date one by one."""
-        groups = {
+    def entries(self) -> dict[Place, list[Entry]]:
+        """List the entries of each place, next first."""
+        return {
             Place.ACTIVE: self._active.entries(),
-            Place.BACKOFF: self._backoff.entries() if self._errors is self._backoff else self._backing_off(),
+            Place.BACKOFF: self._backing_off(),
             Place.UNSCHEDULABLE: self._parked.entries(),
             Place.GATED: self._gated.entries(),
         }
-        pods: list[QueuedPod] = []
-        sizes = []
-        for entries in groups.values():
-            before = len(pods)
-            for kind, run in groupby(entries, type):
-                if kind is Bundle:
-                    slots = np.concatenate([bundle.slots for bundle in cast(Iterable[Bundle], run)])
-                    pods += map(self.members.pods.__getitem__, slots.tolist())
-                else:
-                    pods += cast(Iterable[QueuedPod], run)
-            sizes.append(len(pods) - before)
-        listing = Listing.of(np.repeat([place.value for place in groups], sizes), pods)
-        slots = np.fromiter(map(attrgetter("slot"), pods), np.int64, len(pods))
-        listing.attempts[slots != NO_SLOT] = self.members.attempts[slots[slots != NO_SLOT]]
-        return listing
+
+    def waiting(self) -> Iterator[tuple[str, QueuedPod]]:
+        """Yield (location, pod) for every queued pod, next first: active, backoff, unschedulable or gated."""
+        return ((place.value, queued) for place, own in self.entries().items() for queued in self._pods_in(own))
 
     def active(self) -> list[PodView]:
         """Return pods in the active queue, next first."""
@@ -603,15 +581,14 @@ class SchedulingQueue:
 
     def backing_off(self) -> list[PodView]:
         """Return pods whose back-off has not run out, soonest first."""
-        return [queued.pod for queued in self._backing_off()]
+        return [queued.pod for queued in self._pods_in(self._backing_off())]
 
-    def _backing_off(self) -> list[QueuedPod]:
-        pods = self._pods_in(self._backoff.entries())
-        return (
-            pods
-            if self._errors is self._backoff
-            else sorted([*pods, *self._pods_in(self._errors.entries())], key=self._backoff_ends)
-        )
+    def _backing_off(self) -> list[Entry]:
+        entries = self._backoff.entries()
+        if self._errors is not self._backoff and self._errors.size:
+            entries += self._errors.entries()
+            entries.sort(key=_end_of_backoff)
+        return entries
 
     def unschedulable(self) -> list[PodView]:
         """Return pods waiting for an event, longest first."""
@@ -620,3 +597,9 @@ class SchedulingQueue:
     def gated(self) -> list[PodView]:
         """Return pods a PreEnqueue plugin holds, longest first."""
         return [queued.pod for queued in self._pods_in(self._gated.entries())]
+
+
+def _end_of_backoff(entry: Entry) -> int:
+    assert entry.entry is not None
+    ends: int = entry.entry[0][0]
+    return ends
