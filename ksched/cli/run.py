@@ -213,7 +213,7 @@ def compare(
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
-    is_trace = not is_experiment_file(path)
+    is_trace = not is_experiment_file(path, study)
     pilot = Pilot(study, plan_study, _warn, _inform) if is_trace and not only else None
     sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
     if sweep.result.done or sweep.result.kept:

@@ -39,7 +39,7 @@ from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError, nearest
-from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
+from ksched.experiments.of_trace import FIRST_LINE, TraceStudy, experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
@@ -48,6 +48,7 @@ from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.known_files import is_cluster_dump, refuse_known_file
+from ksched.traces.sources import is_known_trace
 
 LATER_TARGETS = tuple(FEATURE_KEYS)
 """An axis with one of these names is user-defined if it has plain values or a target."""
@@ -178,9 +179,9 @@ def load_experiment(
         study = TraceStudy(draws=None if replicate is True else replicate)
     path = Path(path)
     file = path / FILE if path.is_dir() else path
-    if is_experiment_file(path):
-        if study is not None:
-            _refuse_trace_options(study, file)
+    if is_experiment_file(path, study):
+        for option, hint in _trace_options(study).items():
+            raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
         if file.suffix not in (".yaml", ".yml"):
             refuse_known_file(file, "experiment")
         document = read_document(file, "experiment file")
@@ -193,14 +194,25 @@ def load_experiment(
     return read_experiment(document, file)
 
 
-def is_experiment_file(path: Path) -> bool:
-    """Return whether a path names an experiment file or its folder, and not a trace."""
+def is_experiment_file(path: Path, study: TraceStudy | None = None) -> bool:
+    """Return whether a path names an experiment file or its folder, and not a trace.
+
+    A result directory with the name of a trace stands for its experiment only if a user wrote that, and the ``study``
+    asks for nothing that needs a trace.
+    """
     file = path / FILE if path.is_dir() else path
-    return file.exists() and not is_cluster_dump(path)
+    if not file.exists() or is_cluster_dump(path):
+        return False
+    if (path / "plan.json").is_file() and is_known_trace(str(path)):
+        return not _trace_options(study) and not file.read_bytes().startswith(FIRST_LINE.encode())
+    return True
 
 
-def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
-    hints = {}
+def _trace_options(study: TraceStudy | None) -> dict[str, str]:
+    """Return the options in a study that apply only to a trace, and how an experiment file says the same."""
+    hints: dict[str, str] = {}
+    if study is None:
+        return hints
     if study.draws is not None:
         hints["--draws"] = f"write 'replicates: {{draws: {study.draws}}}' under 'trace'"
     if study.policies:
@@ -215,8 +227,7 @@ def _refuse_trace_options(study: TraceStudy, file: Path) -> None:
         hints["--quota"] = "add a policy with 'args: {Kueue: {nominalQuotas: {QUEUE: {RESOURCE: AMOUNT}}}}'"
     if study.autoscales:
         hints["--autoscale"] = "write 'autoscaling: {recorded: true}'"
-    for option, hint in hints.items():
-        raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
+    return hints
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:

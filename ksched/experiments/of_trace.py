@@ -29,8 +29,7 @@ from ksched.policies.names import (
 )
 from ksched.policies.recorded_queues import KUEUE, quota_policy
 from ksched.question import MEAN_WAIT, NODES_IN_USE, PLACEMENT, WAITS, Workload, choose_question
-from ksched.traces import available_traces, load_trace
-from ksched.traces.formats import format_names
+from ksched.traces import load_trace
 from ksched.traces.known_files import is_cluster_dump
 from ksched.traces.kubernetes.recorded import is_cluster, recorded_queues, require_nodes
 from ksched.traces.load import capacities, requests
@@ -38,7 +37,7 @@ from ksched.traces.named_workloads import is_named_workload, own_metric
 from ksched.traces.nodes import cluster_nodes
 from ksched.traces.replicates import RECORDED_SEED, suggest_replicates
 from ksched.traces.scaled_pools import scaled_pools
-from ksched.traces.sources import provide_trace
+from ksched.traces.sources import is_known_trace, provide_trace
 from ksched.traces.trace import MANIFEST, Trace, valid
 
 _DRAWS = 12
@@ -86,6 +85,7 @@ class _Policy(NamedTuple):
     fragment: dict[str, Any]
 
 
+FIRST_LINE = "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
 _SHIPPED = {
     DEFAULT: _Policy("kube-scheduler's default profile.", {}),
     "MostAllocated": _Policy(
@@ -114,7 +114,7 @@ def experiment_of_trace(
     elif is_cluster_dump(path):
         name = path.name.split(".")[0]
         folder = path.parent
-    elif name.partition(":")[0] in format_names() or name in {source.name for source in available_traces()}:
+    elif is_known_trace(name):
         name = provide_trace(name, data)
         path = Path(name)
         fragment = {"name": name}
@@ -175,7 +175,7 @@ class _ExperimentWriter:
         study = self._study
         rivals = self._rivals() if study.policies or study.quotas else self._shipped_policies()
         studied = self._named(study.policies, "The policy under study.", "--policy") | self._other_quotas()
-        yield "# To change this comparison, copy the file, edit it and give it to `ksched compare`."
+        yield FIRST_LINE
         yield f"name: {json.dumps(name)}"
         yield f"question: {json.dumps(self._question_text(list(studied)), ensure_ascii=False)}"
         yield f"baseline: {{policy: {self._baseline}}}"

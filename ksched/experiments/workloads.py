@@ -182,9 +182,12 @@ class Workloads:
         return source if generator is None else replicates.generated_source(generator, draw)
 
     def _trace_at(self, path: str) -> str:
-        """Resolve a path against the experiment's folder. If no such folder exists, treat it as a trace name."""
+        """Resolve a path against the experiment's folder. If no trace is there, treat it as a trace name."""
         folder = (self._folder / path).resolve()
-        return path if not folder.exists() and Path(path).name == path else str(folder)
+        holds_results = (folder / "plan.json").is_file()
+        if Path(path).name == path and (holds_results or not folder.exists()):
+            return path
+        return str(folder)
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)

@@ -82,8 +82,8 @@ def load_trace(
     if colon and name in format_names():
         return read_format(name, variant, data)
     path = Path(source)
-    # A folder of results may have the name of the workload that they are about.
-    if path.is_dir() and (text not in NAMED_WORKLOADS or (path / MANIFEST).is_file()):
+    # A folder of results may have the name of the trace that they are about.
+    if (path / MANIFEST).is_file() or (path.is_dir() and not is_known_trace(text)):
         return read_trace(path)
     if path.name == text and text not in (".", ".."):
         for folder in trace_folders():
@@ -104,6 +104,14 @@ def load_trace(
         raise InputError("no such trace directory", where=text, hint=named or "see `ksched traces list`")
     hint = did_you_mean(text, known, quoted=False) or _beside(path) or "known: " + (", ".join(known) or "none")
     raise InputError("no such trace directory, and no trace of that name", where=text, hint=hint)
+
+
+def is_known_trace(text: str) -> bool:
+    """Return whether :func:`load_trace` knows this name, apart from the folders in the working directory."""
+    if text in NAMED_WORKLOADS or text in DATA_SETS or text.partition(":")[0] in format_names():
+        return True
+    is_plain = Path(text).name == text and text not in (".", "..")
+    return is_plain and any((folder / text / MANIFEST).is_file() for folder in trace_folders())
 
 
 def provide_files(data_set: DataSet, data: Path | None) -> tuple[Path, str]:

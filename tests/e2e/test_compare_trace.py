@@ -246,3 +246,21 @@ def test_a_name_of_the_wrong_kind_is_one_message(cli, line, message):
     Path("study.yaml").write_text(f"name: study\ntrace: {{path: jobs}}\n{line}\n")
     done = cli("compare", "study.yaml", *OUTPUT)
     assert done.complains("study.yaml:3", message), done.err
+
+
+@pytest.mark.slow
+def test_results_with_the_name_of_a_trace_do_not_hide_it(cli, tmp_path):
+    (tmp_path / "jobs.csv").write_text("submit,run,cpu\n0,10,1\n5,10,1\n")
+    assert cli("traces", "import", "jobs.csv", "-o", "traces/tiny").code == 0
+    own = tmp_path / "own.yaml"
+    own.write_text("name: own\ntrace: {path: tiny}\naxes: {policy: {only: {}}}\n")
+
+    assert cli("run", "tiny", "--only", "policy=default", "-o", "tiny").code == 0
+    assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
+    assert "only" in cli("run", "own.yaml", "--dry-run").out
+    assert ksched.traces.load_trace("tiny").content_hash == ksched.traces.load_trace("traces/tiny").content_hash
+
+    shutil.rmtree(tmp_path / "tiny")
+    assert cli("run", "own.yaml", "-o", "tiny").code == 0
+    assert "only" in cli("run", "tiny", "--dry-run").out, "the results of a user's file still stand for it"
+    assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
