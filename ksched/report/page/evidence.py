@@ -20,6 +20,7 @@ from ksched.report.statistics.trace_bootstrap import TraceChange
 
 Row = Mapping[str, Any]
 TRADE_OFF = "Trade-off:"
+FURTHER_LOSS = "It also has"
 _LARGE_SHARE = 0.1
 _NOTICEABLE_SHARE = 0.01
 _LARGE_PP = 5.0
@@ -89,7 +90,11 @@ def trade_off(comparison: Comparison, workload: str, policy: str, *, tested: boo
     ]
     wholes = [whole_row(comparison, row) for row in primary if is_contradicted(comparison, row)]
     clauses += [f"{clause(row)} over all jobs" for row in wholes if _for_the_worse(row)]
-    return f" {TRADE_OFF} {listed(clauses)}." if clauses else ""
+    if not clauses:
+        return ""
+    main = cell(comparison, policy, workload, answer)
+    has_no_gain = main is not None and _for_the_worse(main)
+    return f" {FURTHER_LOSS if has_no_gain else TRADE_OFF} {listed(clauses)}."
 
 
 def large_losses(comparison: Comparison, workload: str, policy: str) -> list[Row]:

@@ -20,7 +20,7 @@ from ksched.report.analysis.bounds import MEANINGS
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import dump_warnings, summary, validity
-from ksched.report.page.evidence import TRADE_OFF
+from ksched.report.page.evidence import FURTHER_LOSS, TRADE_OFF
 from ksched.report.page.focus import focused_policies
 from ksched.report.page.headlines import (
     Column,
@@ -102,7 +102,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     shown[1] *= fits(*shown)
     if not fits(*shown):
         sentences.append("More with --verbose.")
-    disclosures = (TRADE_OFF, "Against ", *foresight(comparison.results))
+    disclosures = (TRADE_OFF, FURTHER_LOSS, "Against ", *foresight(comparison.results))
     for sentence in reversed(sentences[1:-1]):
         if not sentence.startswith(disclosures) and not fits(*shown):
             sentences.remove(sentence)

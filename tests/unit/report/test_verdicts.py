@@ -55,6 +55,15 @@ def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
     assert OPPOSITE_MEANS in summary.finding(comparison) and "does best" not in summary.finding(comparison)
 
 
+@pytest.mark.parametrize(("factor", "opening"), [(0.5, " Trade-off: "), (2, " It also has ")])
+def test_a_loss_is_a_trade_off_only_beside_a_gain(factor, opening):
+    waits = 100.0 + np.arange(8)
+    fifo = {"job_wait_mean": waits, "job_completion_mean": 2 * waits}
+    comparison = invented({"fifo": fifo, "it": {"job_wait_mean": factor * waits, "job_completion_mean": 4 * waits}})
+    sentence = trade_off(comparison, comparison.workloads[0], "it", tested=False)
+    assert sentence.startswith(f"{opening}100% higher mean JCT")
+
+
 def test_enough_replicates_that_mostly_tie_are_not_called_too_few():
     waits = 100.0 + np.arange(12)
     lower = waits * np.repeat([0.5, 1], [3, 9])
