@@ -77,3 +77,16 @@ def test_a_stored_trace_opens_with_its_content_unchanged(version: Path) -> None:
     assert trace.manifest.schema_version == "ktrace/1"
     rows = [len(table) for table in (trace.nodes, trace.workloads, trace.pods)]
     assert (trace.content_hash, rows) == TRACES[version.name]
+
+
+@pytest.mark.slow
+def test_stored_results_get_the_nodes_in_use(version: Path) -> None:
+    results = ksched.open_results(version / "results")
+    values = ksched.compare(results).per_run.set_index(["run_id", "metric"])["value"].sort_index()
+    for run in results.finished:
+        pods = ksched.report.RunTables(run).pods.dropna(subset="t_scheduled_us")
+        ends = pods[["t_stopped_us", "t_end_us"]].astype(float).min(axis=1).fillna(np.inf)
+        starts = pods["t_scheduled_us"].astype(float)
+        most = max(pods["node"][(starts <= time) & (time < ends)].nunique() for time in starts)
+        assert values[run.run_id, "nodes_in_use_max"].max() == most  # a run may have several windows
+        assert 0 < values[run.run_id, "nodes_in_use_mean"].max() <= most
