@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
@@ -132,6 +132,7 @@ def size_pools(
         *_warnings(cluster, survive),
         *_template_warnings(trace, cluster, cluster.replicas if survive else evicted),
         *_drain_warnings(evicted),
+        *_volume_warnings(cluster, answers.values()),
     )
     pending_now = sum(replica.node is None for replica in cluster.replicas)
     unready_now = sum(not is_ready(replica.pod) for replica in cluster.replicas if replica.node is not None)
@@ -252,6 +253,19 @@ def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:
         yield f"a drain deletes pods without a controller, and nothing creates them again: {named(bare)}"
     if tolerant := [replica.workload for replica in evicted if tolerates_cordon(replica)]:
         yield f"pods that tolerate a cordon may return to a drained node, and end when it is deleted: {named(tolerant)}"
+
+
+def _volume_warnings(cluster: SizedCluster, answers: Iterable[PoolAnswer]) -> Iterator[str]:
+    """Warn if the user has released the rule ``shared-volume``, and a plan moves a pod that it would have kept."""
+    sharing = [replica for replica in cluster.replicas if replica.pod.key in cluster.rules.sharing_volumes]
+    moved = [
+        replica.workload
+        for answer in answers
+        for replica in sharing
+        if answer.placement.get(replica.pod.key, replica.node) != replica.node
+    ]
+    if moved:
+        yield f"pods that share a ReadWriteOnce volume move, and cannot all start on different nodes: {named(moved)}"
 
 
 def _strictly_spread(cluster: SizedCluster) -> Iterator[str]:

@@ -157,6 +157,9 @@ def test_pods_that_share_a_disk_keep_their_node(tmp_path, mode, stays, drain):
     )
     assert len({node for pod, node in answer.placement.items() if "cms" in pod}) == (1 if stays else 2)
 
+    freed = ksched.capacity(["default"], dump.write(tmp_path), drain=drain, release=["shared-volume"], progress=False)
+    assert any("ReadWriteOnce" in text and "cms" in text for text in freed.warnings) == stays
+
 
 @pytest.mark.slow
 def test_pods_that_must_be_together_keep_only_their_own_node(tmp_path):

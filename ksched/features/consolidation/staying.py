@@ -108,7 +108,9 @@ class StayRules:
         self._reasons: dict[str, list[Reason]] = {}
         self.rejected: set[str] = set()
         sources = self._of_nodes(), self._of_volumes(), self._of_pods(), self._of_dropped_fields()
-        shared = self._of_shared_volumes([pod for _, pod in pods])
+        shared = list(self._of_shared_volumes([pod for _, pod in pods]))
+        self.sharing_volumes = {reason.pod for _, reason in shared}
+        """The keys of the pods whose common volume attaches to one node at a time."""
         for name, reason in chain(*sources, shared, replacements_of(trace).reasons):
             if reason.rule == UNEXPLAINED and reason.pod:
                 self.rejected.add(reason.pod)
