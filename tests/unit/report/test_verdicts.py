@@ -13,6 +13,7 @@ import ksched
 from ksched.report.analysis.estimates import FEW_INCIDENTS, FEW_USERS, OPPOSITE_MEANS
 from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html, summary
+from ksched.report.page.evidence import trade_off
 from ksched.report.page.screen import one_screen
 from ksched.report.page.sections.explanation import bounds_of, cause, gap_closed
 from ksched.report.page.tables import metric_headers, metric_rows
