@@ -32,6 +32,8 @@ CONTENDED_ROWS = {
     "busy-more-shapes": "ten times the shapes",
     "burst-1000-none": "burst of 1,000 jobs",
     "burst-10000-none": "ten times the jobs",
+    "burst-1000-queue": "the burst of 1,000 under a score that reads `cycle.queue`",
+    "burst-10000-queue": "ten times the jobs",
     "quickstart": "the quickstart, runs and report",
 }
 IDLE_ROWS = {

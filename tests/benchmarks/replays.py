@@ -56,6 +56,14 @@ class OldestPods:
         np.maximum.at(oldest_s, running.rows, running.ran_s)
         return oldest_s[nodes.rows]
 
+class RoomForWaiting:
+    name = "RoomForWaiting"
+    normalizer = BestOnlyNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        left = nodes.free("cpu") - pod.request("cpu")
+        return -(left % cycle.queue.request("cpu").min(initial=pod.request("cpu")))
+
 class Tight:
     name = "Tight"
     normalizer = BestOnlyNormalizer()
@@ -64,6 +72,7 @@ class Tight:
         return -nodes.devices.free.clip(min=0).sum(axis=1)
 """
 OWN_ORDER, RESUME = {"plugins": ["shortest.py:Shortest"]}, {"on_preemption": "resume"}
+READS_QUEUE = {"score": {"scores.py:RoomForWaiting": 1}}
 
 
 class Workload(NamedTuple):
@@ -77,6 +86,7 @@ class Workload(NamedTuple):
 WORKLOADS = {
     **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
     **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
+    **{f"burst-{jobs}-queue": Workload(f"burst-{jobs}", policy=READS_QUEUE) for jobs in (1000, 10000)},
     "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
     "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
