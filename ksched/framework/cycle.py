@@ -211,7 +211,10 @@ class Cycle:
 
     @property
     def queue(self) -> QueuedPods:
-        """The other pods that wait for a node, next first."""
+        """The other pods that wait for a node, next first.
+
+        The jobs that a job policy has not admitted come last, in the order of its latest plan.
+        """
         return self._other_pods.queued(self.time_ns, self._pod.uid)
 
     @property

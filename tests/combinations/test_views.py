@@ -147,3 +147,29 @@ def test_the_queue_follows_a_backlog(compared_listings, order, full_model):
 @pytest.mark.parametrize("seed", range(100, 124))
 def test_the_queue_follows_a_random_experiment(compared_listings, seed):
     assert first_false_view(seed) is None
+
+
+class NotesTheQueue:
+    name = "NotesTheQueue"
+
+    def observe(self, objects):
+        self.objects = objects
+
+    def score(self, cycle, pod, nodes):
+        self.objects.record(estimates=" ".join(map(str, cycle.queue.estimated_run_s)))
+        return nodes.name_ranks
+
+
+@pytest.mark.parametrize("plain", ["0", "1"])
+def test_the_queue_is_in_the_order_of_the_plan_that_is_carried_out(monkeypatch, plain):
+    monkeypatch.setenv("KSCHED_PLAIN", plain)
+    random = np.random.default_rng(1)
+    jobs = {"submit": random.exponential(6, 300).cumsum().round(), "run": random.integers(10, 200, 300)}
+    jobs["cpu"] = random.choice([1, 2, 4], 300)
+    nodes = [{"name": name, "cpu": 8, "mem_gb": 64} for name in "abcd"]
+    policies = {"mine": [NotesTheQueue, "ShortestJobFirst"]}
+    options = {"nodes": nodes, "replay": {"estimates": "run-time"}, "jobs": 1, "progress": False}
+    result = ksched.evaluate(policies, pd.DataFrame(jobs), **options)
+    queues = [list(map(float, text.split())) for text in result.table("plugin_values")["estimates"]]
+    assert max(map(len, queues)) > 10
+    assert [queue for queue in queues if queue != sorted(queue)] == []

@@ -147,6 +147,7 @@ class JobLevel:
         reserves = self._reserves(plan)
         self._carry_out_changes(plan, jobs, reserves)
         if is_cut:
+            self.reports.keep_order(plan, jobs)
             self._plan_the_rest_again(jobs)
             return
 

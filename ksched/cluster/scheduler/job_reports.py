@@ -59,10 +59,14 @@ class JobReports:
         for listener in self.on_event:
             listener(event)
 
-    def report_waiting(self, plan: JobPlan, jobs: JobTable) -> None:
-        """Report the jobs that a plan leaves waiting for a new reason."""
+    def keep_order(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Take the order in which ``cycle.queue`` lists waiting jobs from a plan."""
         self._order = None if plan.given_order is None else (jobs.columns.ids[:], plan.given_order)
         self.version += 1
+
+    def report_waiting(self, plan: JobPlan, jobs: JobTable) -> None:
+        """Report the jobs that a plan leaves waiting for a new reason."""
+        self.keep_order(plan, jobs)
         if not self.reports_waits:
             return
         if plan.has_holds or self._had_holds:
