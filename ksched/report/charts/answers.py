@@ -39,7 +39,7 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
         return series.binned(comparison, workload, "pods", ["Nodes in use"], curve, until=lambda ends: end_us)
 
     frame = binned(nodes_in_use)
-    note = "The grey area is the lower bound: the demand, rounded up to whole nodes."
+    note = "The grey area is the lower bound: the demand, rounded up to whole nodes. Brief peaks are averaged out."
     figures = time_figures(comparison, workload, frame, "nodes_in_use", "Nodes in use over time", note)
     if figures:
         bounds = binned(fewest_nodes)
@@ -49,6 +49,10 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
         for channel in area["encoding"].values():
             del channel["title"]  # the lines name the axes
         figures[0].spec["layer"].insert(0, {"data": {"values": bound.round(4).to_dict("records")}, **area})
+        # A figure's file has no caption, so the area is named in place.
+        style = {"text": "lower bound", "color": NEUTRAL, "baseline": "bottom", "dy": -3}
+        label = mark("text", style, x=area["encoding"]["x"], y={"value": "height"})
+        figures[0].spec["layer"].append({"data": {"values": [{"x": round(float(bound["x"].median()), 4)}]}, **label})
     return figures
 
 
