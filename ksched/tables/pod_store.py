@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
 from itertools import repeat
 
@@ -9,8 +11,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.tables.arrays import AnyArray, IntArray
-from ksched.tables.changes import Rows
-from ksched.tables.node_table import NodeTable, PlacedPod
+from ksched.tables.node_table import NodeTable
 from ksched.tables.pod_view import PodView
 
 _SPARE = 256
@@ -82,9 +83,12 @@ class PlacedPods:
         self.store = PodStore()
         self.slots = _NO_SLOTS
         self.rows = _NO_SLOTS
+        self._slots = array("q")
+        self._rows = array("q")
+        """These two are edited in place, and copied for plugins."""
         self._table = table
         self._version: tuple[int, ...] | None = None
-        self._known: dict[str, dict[PlacedPod, tuple[object, int]]] = {}
+        self._known: dict[str, dict[PodView, tuple[object, int]]] = {}
         """By node and pod: the version of the pod that the store has, and its slot."""
 
     def refresh(self) -> bool:
@@ -94,56 +98,42 @@ class PlacedPods:
             return False
         changed = self._table.rows_with_other_pods(self._version)
         self._version = version
+        known = self._known
         if changed is None:
-            self._rebuild()
-        else:
-            self._replace(changed)
-        if self.store.is_sparse(len(self.slots)):
+            changed = list(range(self._table.n))
+            self._known = {}
+            del self._slots[:], self._rows[:]
+        for row in map(int, changed):
+            slots = self._slots_on(row, known.get(self._table.node_names[row], {}))
+            part = slice(bisect_left(self._rows, row), bisect_right(self._rows, row))
+            self._slots[part] = array("q", slots)
+            self._rows[part] = array("q", [row]) * len(slots)
+        if self.store.is_sparse(len(self._slots)):
             self._compact()
+        self.slots = np.frombuffer(self._slots.tobytes(), np.int64)
+        self.rows = np.frombuffer(self._rows.tobytes(), np.int64)
         return True
 
-    def _rebuild(self) -> None:
-        known = self._known
-        self._known = {}
-        by_row = [self._slots_on(row, known.get(name, {})) for row, name in enumerate(self._table.node_names)]
-        self.slots = np.array([slot for slots in by_row for slot in slots], dtype=np.intp)
-        self.rows = np.repeat(np.arange(self._table.n), [len(slots) for slots in by_row])
-
-    def _replace(self, changed: Rows) -> None:
-        rows = sorted(map(int, changed))
-        begins = self.rows.searchsorted(rows).tolist()
-        ends = self.rows.searchsorted(rows, side="right").tolist()
-        slot_parts: list[npt.ArrayLike] = []
-        row_parts: list[npt.ArrayLike] = []
-        kept_from = 0
-        for row, begin, end in zip(rows, begins, ends, strict=True):
-            slots = np.array(self._slots_on(row, self._known.get(self._table.node_names[row], {})), dtype=np.intp)
-            slot_parts += (self.slots[kept_from:begin], slots)
-            row_parts += (self.rows[kept_from:begin], np.full(len(slots), row, dtype=np.intp))
-            kept_from = end
-        self.slots = np.concatenate([*slot_parts, self.slots[kept_from:]])
-        self.rows = np.concatenate([*row_parts, self.rows[kept_from:]])
-
-    def _slots_on(self, row: int, known: dict[PlacedPod, tuple[object, int]]) -> list[int]:
+    def _slots_on(self, row: int, known: dict[PodView, tuple[object, int]]) -> list[int]:
         name = self._table.node_names[row]
         pods = self.store.pods
         on_node = self._known[name] = {}
         slots = []
-        for placed in self._table.pods_on(name):
-            entry = known.get(placed)
-            version = placed.pod.version
+        for pod, _ in self._table.pods_on(name):
+            entry = known.get(pod)
+            version = pod.version
             if entry is None or entry[0] is not version:
                 entry = (version, len(pods))
-                pods.append(placed.pod.on_node(name))
-            on_node[placed] = entry
+                pods.append(pod.on_node(name))
+            on_node[pod] = entry
             slots.append(entry[1])
         return slots
 
     def _compact(self) -> None:
-        kept = np.sort(self.slots)
+        kept = np.sort(self._slots)
         self.store = self.store.only(kept)
-        self.slots = kept.searchsorted(self.slots)
-        new_slots = iter(self.slots.tolist())
+        self._slots = array("q", kept.searchsorted(self._slots).tolist())
+        new_slots = iter(self._slots)
         for name in self._table.node_names:
             on_node = self._known[name]
-            self._known[name] = {placed: (version, next(new_slots)) for placed, (version, _) in on_node.items()}
+            self._known[name] = {pod: (version, next(new_slots)) for pod, (version, _) in on_node.items()}
