@@ -73,7 +73,9 @@ class Cluster:
         return has_budgets and running == self.replicas + len(nodes)
 
     def wait(self, is_done):
-        deadline = time.monotonic() + 180
+        # kube-scheduler retries pods before it removes a deleted node from its cache. A pod that loses this race waits
+        # for the periodic retry, after five to six minutes.
+        deadline = time.monotonic() + 480
         while not is_done():
             pods = self.items(PODS)
             assert time.monotonic() < deadline, [pod["status"] for pod in pods if "nodeName" not in pod["spec"]]
