@@ -41,6 +41,11 @@ def experiment(seed, folder):
 
 
 @pytest.mark.slow
+def test_a_policy_that_runs_jobs_later_is_not_below_the_bound(tmp_path):
+    test_parts_sum_to_the_difference_and_bounds_hold(69, tmp_path)
+
+
+@pytest.mark.slow
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(200))
 def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
