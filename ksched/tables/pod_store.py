@@ -124,7 +124,8 @@ class PlacedPods:
             version = pod.version
             if entry is None or entry[0] is not version:
                 entry = (version, len(pods))
-                pods.append(pod.on_node(name))
+                # The view of an assumed pod changes when it is bound or loses its node, before the table does.
+                pods.append(pod.showing(pod.pod) if pod.is_assumed else pod.on_node(name))
             on_node[pod] = entry
             slots.append(entry[1])
         return slots

@@ -28,6 +28,11 @@ def test_waiting_pods_are_current(seed):
     assert first_false_view(seed) is None
 
 
+@pytest.mark.parametrize("seed", [13, 46], ids=["losing its node", "being bound"])
+def test_an_assumed_pod_is_shown_on_its_node_and_pending(seed):
+    assert first_false_view(seed) is None
+
+
 def test_a_worker_does_not_inherit_the_node_of_its_template():
     assert first_false_view(202) is None
 

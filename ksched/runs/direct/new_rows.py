@@ -126,6 +126,7 @@ class NewRows(RowOwner):
         self._bypass.enqueue()
 
     def confirm(self, row: PodRow) -> None:
+        row.awaits_confirmation = False
         self._events.rows_bound([row])
 
     def _build(self, row: PodRow) -> Pod:

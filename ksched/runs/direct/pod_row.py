@@ -124,6 +124,8 @@ class PodRow(PodView):
     _label_key = None
     _start_unit = None
     started_ns = 0
+    awaits_confirmation = False
+    """Whether it is bound, and the scheduler's watch has yet to report that."""
     stored: StoredPod | None = None
     resume_overhead: int | None = None
     """Set when a job policy is about to stop it, and it can stay a row until then."""
@@ -199,7 +201,15 @@ class PodRow(PodView):
     @property
     def version(self) -> object:
         """Its object if it is stored as one. A row changes only when it gets its node."""
+        if self.awaits_confirmation:
+            return None
         return self.node_name if self.stored is None and self._assumption is None else self.pod
+
+    def on_node(self, node_name: str) -> PodView:
+        """Return the pod as the scheduler knows it on a node: pending until its binding is confirmed."""
+        if self.awaits_confirmation:
+            return self.showing(self.pod.replaced(status=self.submission.admitted.pod.status))
+        return super().on_node(node_name)
 
     def start_ns(self, parse: Callable[[str], int]) -> int | None:
         """Return status.startTime, which has whole seconds, without building the object."""

@@ -59,6 +59,7 @@ class DirectPort(ApiServerPort):
     def bind(self, pod: PodView, node: str, annotations: Mapping[str, str], done: Done) -> None:
         if type(pod) is PodRow and pod.is_current:
             pod.bind(node, annotations, self._kernel.now)
+            pod.awaits_confirmation = True
             self._store.unfinished.send(pod)
             self._store.on_bound_pod(pod, node)
             self._kernel.post(done, None, None)
