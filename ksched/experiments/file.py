@@ -203,7 +203,7 @@ def is_experiment_file(path: Path, study: TraceStudy | None = None) -> bool:
     file = path / FILE if path.is_dir() else path
     if not file.exists() or is_cluster_dump(path):
         return False
-    if (path / "plan.json").is_file() and is_known_trace(str(path)):
+    if file.is_file() and (path / "plan.json").is_file() and is_known_trace(str(path)):
         return not _trace_options(study) and not file.read_bytes().startswith(FIRST_LINE.encode())
     return True
 

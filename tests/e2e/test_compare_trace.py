@@ -264,3 +264,11 @@ def test_results_with_the_name_of_a_trace_do_not_hide_it(cli, tmp_path):
     assert cli("run", "own.yaml", "-o", "tiny").code == 0
     assert "only" in cli("run", "tiny", "--dry-run").out, "the results of a user's file still stand for it"
     assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
+
+
+def test_damaged_results_with_the_name_of_a_trace_get_a_message(cli, tmp_path):
+    (tmp_path / "quickstart" / "experiment.yaml").mkdir(parents=True)
+    (tmp_path / "quickstart" / "plan.json").write_text("{}")
+    outcome = cli("compare", "quickstart", "--dry-run")
+    assert outcome.code == 2
+    assert "experiment.yaml" in outcome.err
