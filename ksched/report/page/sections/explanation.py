@@ -154,19 +154,11 @@ def bounds_of(comparison: Comparison, workload: str) -> dict[str, float]:
         bounds = {run.run_id: lower_bounds(comparison.tables(run)) for run in runs}
         for name, means in found.items():
             # A policy that holds pods back has less demand on its nodes, and would lower the bound of the others.
-            if name.startswith("nodes_in_use") and policy != comparison.baseline:
+            if name.startswith("nodes_in_use") and gaps_beside(comparison, policy, workload, Column(name, "", "")):
                 continue
             if values := [one.get(name, math.nan) for run, one in bounds.items() if (run, name) in defined]:
                 means.append(fmean(values))
-    lowest = {name: min(means) for name, means in found.items() if means and not any(map(math.isnan, means))}
-    # The baseline's demand is no bound for a policy that runs the same jobs at other times.
-    return {name: bound for name, bound in lowest.items() if not _is_beaten(comparison, workload, name, bound)}
-
-
-def _is_beaten(comparison: Comparison, workload: str, metric: str, bound: float) -> bool:
-    if not metric.startswith("nodes_in_use"):
-        return False
-    return any(comparison.mean(policy, workload, metric) < bound - 1e-6 for policy in comparison.policies)
+    return {name: min(means) for name, means in found.items() if means and not any(map(math.isnan, means))}
 
 
 def gap_closed(comparison: Comparison, policy: str, workload: str, metric: str, bound: float) -> float:
