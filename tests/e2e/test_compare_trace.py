@@ -139,6 +139,14 @@ def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
 
 
 @pytest.mark.slow
+def test_the_chosen_metrics_come_first_on_the_screen(cli):
+    write_jobs("long", 140, count=400)
+    chosen = ("--metric", "job_wait_mean", "--metric", "slowdown_mean")
+    screen, _ = compare(cli, "long", "--policy", "mine.py", *chosen)
+    assert "Mean slowdown" in screen.partition("Mean JCT")[0]
+
+
+@pytest.mark.slow
 def test_a_long_trace_is_replayed_once_for_each_policy(cli):
     write_jobs("long", 140, count=400)
     words = ("long", "--policy", "mine.py", "--rival", "fcfs", "--metric", "job completion mean")

@@ -148,7 +148,8 @@ def _blocks(comparison: Comparison, policies: int) -> Iterator[_Block]:
     # A policy under study may buy its mean with the tail, which is shown even if it is not tested.
     tails = [one for one in main if one.metric.endswith("_p99") and focused_policies(comparison)]
     costs = [one for one in main if one.metric in ("job_completion_mean", *PREFERENCES)]
-    for column in dict.fromkeys([lead, *(costs or main[1:2]), *tested, *tails]):
+    chosen = tested if comparison.results.experiment.get("primary") else []
+    for column in dict.fromkeys([lead, *chosen, *(costs or main[1:2]), *tested, *tails]):
         if column == lead or set(rows_of(comparison.frame, column)["verdict"]) - {"equal"}:
             yield _Block(column.title, _rows(comparison, comparison.workloads[0], column, policies))
 
