@@ -143,7 +143,7 @@ def _do(task: Task, topic: str) -> RunOutcome:
     """Execute a task in a Dask worker."""
     from distributed import get_worker
 
-    if not (task.store.root / "plan.json").is_file():
+    if not task.store.plan_file.is_file():
         raise InputError(
             "a Dask worker cannot access the result directory",
             where=str(task.store.root),

@@ -43,7 +43,7 @@ from ksched.experiments.of_trace import FIRST_LINE, TraceStudy, experiment_of_tr
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
-from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
+from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDirectory
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
@@ -197,13 +197,14 @@ def load_experiment(
 def is_experiment_file(path: Path, study: TraceStudy | None = None) -> bool:
     """Return whether a path names an experiment file or its folder, and not a trace.
 
-    A result directory with the name of a trace stands for its experiment only if a user wrote that, and the ``study``
-    asks for nothing that needs a trace.
+    A result directory may have the name of a trace. Without a ``study`` it stands for its experiment. With one, it does
+    so only if a user wrote the experiment, and the study asks for nothing that needs a trace.
     """
     file = path / FILE if path.is_dir() else path
     if not file.exists() or is_cluster_dump(path):
         return False
-    if file.is_file() and (path / "plan.json").is_file() and is_known_trace(str(path)):
+    holds_results = file.is_file() and ResultDirectory(path).plan_file.is_file()
+    if study is not None and holds_results and is_known_trace(str(path)):
         return not _trace_options(study) and not file.read_bytes().startswith(FIRST_LINE.encode())
     return True
 

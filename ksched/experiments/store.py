@@ -58,7 +58,7 @@ class ResultStore(ResultDirectory):
             for folder in ("runs", "timing", "locks", "partial"):
                 (store.root / folder).mkdir(parents=True, exist_ok=True)
             store.write(store.root / "experiment.yaml", source.encode())
-            store.write(store.root / "plan.json", pretty_json(plan))
+            store.write(store.plan_file, pretty_json(plan))
         return store
 
     def inputs_folder(self, experiment: str) -> Path:
@@ -69,8 +69,7 @@ class ResultStore(ResultDirectory):
     def _check_owner(self, experiment: str) -> None:
         if self.root.exists() and not self.root.is_dir():
             raise InputError("this is not a directory", where=str(self.root), hint="choose another with -o DIR")
-        plan_file = self.root / "plan.json"
-        if not plan_file.exists():
+        if not self.plan_file.exists():
             others = self.root.is_dir() and any(path.name != INPUTS for path in self.root.iterdir())
             if others and not (self.root / "runs").is_dir():
                 raise InputError(
@@ -79,7 +78,7 @@ class ResultStore(ResultDirectory):
                     hint="choose an empty or a new directory with -o DIR",
                 )
             return
-        plan = read_json(plan_file)
+        plan = self.plan()
         if plan.get("experiment") != experiment:
             raise InputError(
                 f"this directory holds results of the experiment {plan.get('experiment')!r}, not of {experiment!r}",

@@ -21,7 +21,7 @@ from ksched.experiments.identity import canonical_json
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.policies import ClusterTraits
-from ksched.result_directory.layout import SEPARATE_PERIOD
+from ksched.result_directory.layout import SEPARATE_PERIOD, ResultDirectory
 from ksched.runs.estimates import Estimates, default_estimates
 from ksched.runs.replay_options import Mode, ReplayOptions
 from ksched.runs.run_spec import TraceWindow
@@ -184,7 +184,7 @@ class Workloads:
     def _trace_at(self, path: str) -> str:
         """Resolve a path against the experiment's folder. If no trace is there, treat it as a trace name."""
         folder = (self._folder / path).resolve()
-        holds_results = (folder / "plan.json").is_file()
+        holds_results = ResultDirectory(folder).plan_file.is_file()
         if Path(path).name == path and (holds_results or not folder.exists()):
             return path
         return str(folder)

@@ -85,6 +85,11 @@ class ResultDirectory:
         """The folder of the data set that spans all runs."""
         return self.root / "tables"
 
+    @property
+    def plan_file(self) -> Path:
+        """The file that lists the cells and their runs. A folder that has it is a result directory."""
+        return self.root / "plan.json"
+
     def run_folder(self, run_id: str) -> Path:
         """Where a finished run is, or will be."""
         return self.runs / run_id
@@ -103,7 +108,7 @@ class ResultDirectory:
 
     def plan(self) -> dict[str, Any]:
         """plan.json; {} when there is none."""
-        return read_json(self.root / "plan.json")
+        return read_json(self.plan_file)
 
     def state(self, run_id: str) -> State:
         """Whether the run is finished and whole, failed, or neither."""

@@ -269,8 +269,13 @@ def test_results_with_the_name_of_a_trace_do_not_hide_it(cli, tmp_path):
     assert ksched.traces.load_trace("tiny").content_hash == ksched.traces.load_trace("traces/tiny").content_hash
 
     shutil.rmtree(tmp_path / "tiny")
+    assert cli("compare", "tiny", "--policy", "WorstFit", "-o", "tiny").code == 0
+    assert "WorstFit" not in cli("compare", "tiny", "--dry-run").out
+    assert "WorstFit" in cli("run", "tiny", "--dry-run").out, "`run` resumes the stored experiment"
+
+    shutil.rmtree(tmp_path / "tiny")
     assert cli("run", "own.yaml", "-o", "tiny").code == 0
-    assert "only" in cli("run", "tiny", "--dry-run").out, "the results of a user's file still stand for it"
+    assert "only" in cli("compare", "tiny", "--dry-run").out, "the results of a user's file still stand for it"
     assert "FirstFit" in cli("compare", "tiny", "--policy", "FirstFit", "--dry-run").out
 
 
