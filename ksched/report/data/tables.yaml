@@ -28,7 +28,8 @@ recorded:
         incomplete."]
       job: [text, "The job it belongs to, as in `jobs`."]
       replica: [integer, "The replica that it is an attempt of; -1: a controller created it in excess."]
-      t_end_us: [time, "When it released its node or left the queue, for any reason; null: it had not."]
+      t_end_us: [time, "When it released its node or left the queue, for any reason; null: it had not. On a crashed
+        node, this can be after its replacement started."]
       t_stopped_us: [time, "When its process stopped, which the api-server may learn later; null: not known."]
       useful_s: [number, "Work that this attempt contributed to its replica.", s at nominal speed]
       wasted_s: [number, "Work that was lost, and restart overhead.", s at nominal speed]

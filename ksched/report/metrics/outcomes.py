@@ -74,7 +74,7 @@ def failed_pods(run: RunTables) -> float:
 
 @metric("preempted_pods", title="Preempted pods", unit="pods", better="lower")
 def preempted_pods(run: RunTables) -> float:
-    """Running pods that were preempted by pods of higher priority."""
+    """Pods that were preempted by pods of higher priority, whether they ran or only had a node reserved."""
     return float((run.pods["outcome"] == "preempted").sum())
 
 
