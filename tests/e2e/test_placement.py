@@ -14,6 +14,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.report import metric
+from ksched.report.export.latex import main_table
 from ksched.report.page import summary
 from ksched.report.page.sections.explanation import bounds_of
 
@@ -109,6 +110,15 @@ def test_separate_periods_give_the_verdict_and_the_whole_replay_the_figure(perio
     assert (row["verdict"], row["n"]) == ("better", 8)
     assert periods.comparison.row("twin", workload, "nodes_in_use_mean")["verdict"] == "equal"
     assert "well-packed start" in summary.method(periods.comparison)
+
+
+def test_the_latex_table_tells_the_whole_replay_from_a_typical_period(periods):
+    comparison = periods.comparison
+    row = comparison.row("ssd", comparison.workloads[0], "nodes_in_use_mean")
+    lines = main_table(comparison).partition("{ssd}")[2].splitlines()
+    assert "whole replay" in lines[1] and f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[1]
+    assert "typical period" in lines[2] and f"{-row['typical']:.1f}" in lines[2]
+    assert "against default; brackets hold 95" in main_table(comparison)
 
 
 def test_a_separate_period_has_the_jobs_that_run_in_it(periods):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.page.headlines import Column, legends, main_columns, other_primary_columns
 from ksched.report.page.overview import scope, table_notes
-from ksched.report.page.tables import policy_table
+from ksched.report.page.tables import Cell, policy_table
+from ksched.report.page.validity import workload_edits
 
 _SIGNIFICANCE = {**dict.fromkeys(("better", "worse", "higher", "lower"), "*"), "undecided": " n.s."}
 _MOST_COLUMNS = 5
@@ -74,12 +75,11 @@ def _table(comparison: Comparison, columns: Sequence[Column]) -> str:
         printed += "".join(cell.text + cell.small for cell in cells)
         box = r"\parbox[t]{11em}{\raggedright " if _width(name) > _NAME else "{"
         rows.append(f"{box}{escape(name)}}}" + _row(["", *(cell.text for cell in cells)]))
-        # In a wide table, the intervals get a line of their own.
-        split = [text.partition(" [") for text in below]
-        small = ([one[0] for one in split], [one[1].strip() + one[2] for one in split]) if is_wide else (below,)
-        rows += [_row(["", *line], r"\scriptsize ") for line in small if any(line)]
+        rows += [_row(line, r"\scriptsize ") for line in _lines_of_changes(cells, below, is_wide) if any(line)]
     extent = scope(comparison)
-    notes = [note for note in table_notes(comparison, columns) if note not in extent]
+    notes = workload_edits(comparison)
+    notes.append(f"Changes are against {comparison.baseline}; brackets hold 95% confidence intervals.")
+    notes += [note for note in table_notes(comparison, columns) if note not in extent]
     notes.append("*: significant; n.s.: not significant after Holm correction.")
     notes += [*(f"{text}." for text in legends(comparison) if text[0] in printed), extent]
     lines = [
@@ -96,6 +96,21 @@ def _table(comparison: Comparison, columns: Sequence[Column]) -> str:
         r"\end{table*}",
     ]
     return "\n".join(lines)
+
+
+def _lines_of_changes(cells: Sequence[Cell], changes: Sequence[str], is_wide: bool) -> Iterator[list[str]]:
+    """Yield the lines below a policy's values, each with its label first."""
+    label = ""
+    if any(cell.whole for cell in cells):
+        yield ["whole replay", *(cell.whole or text for cell, text in zip(cells, changes, strict=True))]
+        label = "typical period"
+        changes = [text if cell.whole else "" for cell, text in zip(cells, changes, strict=True)]
+    if not is_wide:
+        yield [label, *changes]
+        return
+    split = [text.partition(" [") for text in changes]
+    yield [label, *(change for change, _, _ in split)]
+    yield ["", *(bracket.strip() + interval for _, bracket, interval in split)]
 
 
 def _width(name: str) -> int:

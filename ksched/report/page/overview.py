@@ -90,8 +90,8 @@ def scope(comparison: Comparison) -> str:
             opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
         elif comparison.replicate_kinds.keys() == comparison.separate:
             opening = (
-                "Values are those of the whole replay. A change with an interval is the typical one in its "
-                f"{count} periods, each replayed from a well-packed start, and can differ from the whole replay's."
+                f"Values are those of the whole replay; a change with an interval is typical of its {count} periods, "
+                "each replayed from a well-packed start, and can differ from the overall one."
             )
         elif comparison.resampled:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))

@@ -27,13 +27,17 @@ from ksched.report.page.terms import VERDICT_NAMES, caveat, display_name, replic
 
 @dataclass(frozen=True)
 class Cell:
-    """One cell of a matrix: main text, a smaller second line, its colour, a tooltip and the verdict in words."""
+    """One cell of a matrix: main text, a smaller second line, its colour, a tooltip and the verdict in words.
+
+    If the second line is the change in a typical separate period, ``whole`` is the change of the whole replay.
+    """
 
     text: str
     small: str = ""
     tone: str = ""
     hint: str = ""
     verdict: str = ""
+    whole: str = ""
 
 
 @dataclass(frozen=True)
@@ -124,7 +128,9 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
         return Cell(own, "equal", "equal")
     verdict = "" if math.isnan(row["p_holm"]) else caveat(row) or VERDICT_NAMES[row["verdict"]]
     verdict = f"{verdict} ({counts})" if verdict and (counts := replicate_counts(row)) else verdict
-    return Cell(own, change(row, shown) + work_mark(comparison, row), str(row["verdict"]), _hint(row), verdict)
+    is_of_periods = workload in comparison.separate and has_typical(row)
+    whole = change({**row, "typical_lo": math.nan}, shown) if is_of_periods else ""
+    return Cell(own, change(row, shown) + work_mark(comparison, row), str(row["verdict"]), _hint(row), verdict, whole)
 
 
 def _hint(row: Mapping[str, Any]) -> str:
