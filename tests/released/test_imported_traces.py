@@ -22,6 +22,9 @@ HASHES = {
     "0.7.0/imported/kubectl": "49439798c4ff09dc7198e220062214c8bb18d80e2696b975d739e8643cb7da0b",
     "0.7.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
     "0.7.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
+    "0.8.0/imported/kubectl": "6a7da2b091b53b75cce85529b47360adfd1e37eb176ff1337db028ba7b6adecc",
+    "0.8.0/imported/audit-log": "e93c932afec795d8f3df550c52fceb37ed1ed5dee5be757cefcff2a2ababc95b",
+    "0.8.0/imported/recording": "1cfd28521af00fdcf904a97b35de38a5aa7fb1d36502c1e2231966811a48a7a7",
 }
 
 pytestmark = pytest.mark.parametrize("name", HASHES)

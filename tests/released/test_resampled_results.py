@@ -17,6 +17,7 @@ FOLDER = Path(__file__).parent / "0.5.0" / "resampled"
 RESULTS = FOLDER / "results"
 BOOTSTRAPPED = Path(__file__).parent / "0.6.0" / "resampled"
 PERIODS = Path(__file__).parent / "0.7.0" / "periods"
+PLACEMENT = Path(__file__).parent / "0.8.0" / "placement"
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +46,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_pat
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS], ids=["block bootstrap", "periods"])
+@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS, PLACEMENT], ids=["bootstrap", "periods", "placement"])
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
