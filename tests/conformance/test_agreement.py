@@ -195,7 +195,8 @@ def test_the_published_table_says_what_was_compared(version: str) -> None:
     said = {row[0]: row[column] for row in table if row[column] != "–"}
     totals, _ = decisions(version)
     counted = {name or "all plugins together": values for name, values in totals.by_plugin().items()}
-    assert said == {name: f"{agreeing:,} of {compared:,}" for name, (agreeing, compared) in counted.items()}
+    assert all(agreeing == compared for agreeing, compared in counted.values())
+    assert said == {name: f"{compared:,}" for name, (_, compared) in counted.items()}
     sums = f"{sum(totals.values.values()):,} | {sum(totals.values_agreeing.values()):,} |"
     assert any(line.startswith(f"| single decisions, v{version}.") and line.endswith(sums) for line in lines)
 
