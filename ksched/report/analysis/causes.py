@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.data.job_classes import Floats, positions
+from ksched.report.data.job_classes import OWNERS, Floats, positions
 from ksched.report.data.results import RunTables
 
 SPLIT = {"job_wait_mean": "wait_s", "job_completion_mean": "jct_s"}
@@ -27,11 +27,13 @@ _RUN_TIMES = {
 _PERIODS = {"second": (1, (1, 10, 30)), "minute": (_MINUTE, (1, 5, 10, 30)), "hour": (_HOUR, (1, 3, 6))}
 _PERIODS |= {"day": (_DAY, (1, 3, 7, 14, 30, 90, 365))}
 _MOST_PERIODS = 16
-_MOST_USERS = 12
+_MOST_OWNERS = 12
 
 
 def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFrame:
-    """Split the differences between a policy's runs and the baseline's by job size, run time, user and period.
+    """Split the differences between a policy's runs and the baseline's by job size, run time, owner and period.
+
+    The owners are the users, or without several of them the tenants, or else the queues.
 
     Returns:
         A row per metric, grouping (``by``) and group. ``part_s`` sums to the difference over the groups of one
@@ -45,7 +47,7 @@ def split_differences(pairs: Iterable[tuple[RunTables, RunTables]]) -> pd.DataFr
         for metric, column in SPLIT.items():
             change = _times(jobs, column) - np.append(_times(others, column), np.nan)[rows]
             if (common := ~np.isnan(change)).any():
-                kept = jobs.loc[common, ["gpus", "cores", "nominal_s", "user", "submitted"]]
+                kept = jobs.loc[common, ["gpus", "cores", "nominal_s", *OWNERS, "submitted"]]
                 found[metric].append(kept.assign(job_share=1 / len(kept), part_s=change[common] / len(kept)))
     parts = []
     for metric, replicates in found.items():
@@ -73,12 +75,20 @@ def _groupings(jobs: pd.DataFrame) -> dict[str, Any]:
         "run time": pd.Categorical.from_codes(np.searchsorted(list(_RUN_TIMES), run_s).tolist(), pd.Index(names)),
         "period": _periods(jobs["submitted"].fillna(0).to_numpy()),
     }
-    if jobs["user"].nunique() > 1:
-        weight = jobs["part_s"].groupby(jobs["user"]).sum().abs().sort_values(ascending=False, kind="stable")
-        named = {user: f"jobs of user {user}" for user in weight.index[:_MOST_USERS]}
-        labels = jobs["user"].map(named).fillna("jobs of other users")
-        found["user"] = pd.Categorical(labels, [*named.values(), "jobs of other users"])
+    for owner in OWNERS:
+        if jobs[owner].nunique() > 1:
+            found[owner] = _owners(jobs, owner)
+            break
     return found
+
+
+def _owners(jobs: pd.DataFrame, owner: str) -> pd.Categorical[Any]:
+    """Give each of the owners with the largest parts a group, and all others one."""
+    weight = jobs["part_s"].groupby(jobs[owner]).sum().abs().sort_values(ascending=False, kind="stable")
+    named = {name: f"jobs of {owner} {name}" for name in weight.index[:_MOST_OWNERS]}
+    others = f"jobs of other {owner}s"
+    labels = jobs[owner].map(named).fillna(others)
+    return pd.Categorical(labels, [*named.values(), others])
 
 
 def _sizes(jobs: pd.DataFrame) -> pd.Categorical[Any]:

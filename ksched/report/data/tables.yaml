@@ -433,7 +433,7 @@ report:
       workload: [text, "All other axes but the seed, joined."]
       policy: [text, "The compared values of the run, joined."]
       metric: [text, "job_wait_mean or job_completion_mean."]
-      by: [text, "The grouping: size, run time, period or user."]
+      by: [text, "The grouping: size, run time, period, and the first of user, tenant and queue that differs."]
       group: [text, "The jobs."]
       job_share: [number, "Their share of the jobs that have the time under both policies.", 0 to 1]
       part_s: [number, "Their part of the difference from the baseline.", s]

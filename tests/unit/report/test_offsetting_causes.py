@@ -42,3 +42,20 @@ def test_parts_of_one_sign_are_not_called_opposite():
     with patch("ksched.report.page.sections.explanation.explained", return_value=("mine", "job_wait_mean")):
         text = cause(Mock(causes=lambda policy, workload: parts, metrics=all_metrics()), "")
     assert "make 80% of the gain" in text and "Large jobs (33%) lose 15.0 s" in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("owner", ["user", "tenant", "queue"])
+def test_an_owner_who_loses_is_named_although_no_size_does(owner):
+    """Shortest first makes one job wait 300 s less, and a similar one 100 s more."""
+    jobs = pd.DataFrame({"submit": [0, 1, 2], "run": [200, 300, 100], "cpu": 4, "mem_gb": 1, owner: ["a", "b", "a"]})
+    comparison = ksched.evaluate(
+        {"fifo": "Fifo", "sjf": "ShortestJobFirst"},
+        jobs,
+        nodes=[{"name": "n", "cpu": 4, "mem_gb": 64}],
+        replay={"expand": "pods", "estimates": "run-time"},
+        primary=["job_wait_mean"],
+        jobs=1,
+        progress=False,
+    ).comparison
+    assert f"Jobs of {owner} b (33%) lose 100.0 s each" in cause(comparison, comparison.workloads[0])

@@ -72,7 +72,8 @@ def cause(comparison: Comparison, workload: str) -> str:
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
     if least["share"] > -_LEAST_LOSS:
-        return f"{text} No size, run time or user {'loses' if total < 0 else 'gains'}."
+        *first, last = kinds["by"].unique()
+        return f"{text} No {', '.join(first)} or {last} {'loses' if total < 0 else 'gains'}."
     amount = _time(least["difference_s"])
     other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
     return f"{text} {other} each on average."
