@@ -261,6 +261,14 @@ def test_the_saving_of_an_added_autoscaler_is_no_mismatch_with_the_record(histor
     assert not answer.assumptions.mismatches and not answer.assumptions.unscaled_s
 
 
+@pytest.mark.parametrize("kind", ["in_use", "provisioned"])
+def test_the_pools_of_an_autoscaler_are_its_groups_even_if_one_stays_empty(kind):
+    result = ksched.evaluate(SIZES, JOBS, nodes=NODES, prices=PRICES, autoscaling={"recorded": True}, **QUIET)
+    by_pool = result.summary([f"nodes_{kind}_by_pool"])
+    assert sorted(by_pool) == [f"nodes_{kind}_by_pool.large", f"nodes_{kind}_by_pool.small"]
+    assert by_pool.notna().all(axis=None)
+
+
 def test_an_autoscaler_that_had_no_time_to_remove_a_node_is_named():
     jobs = JOBS.assign(submit=[0, 0, 300])
     answer = ksched.evaluate(SIZES, jobs, nodes=NODES, prices=PRICES, autoscaling={"recorded": True}, **QUIET).answer

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.question import TopicName
 from ksched.report.data.nodes_in_use import mean_and_peak
 from ksched.report.data.results import RunTables
-from ksched.report.data.weighed_nodes import WEIGHTS, in_use, provisioned, recorded, weighed
+from ksched.report.data.weighed_nodes import WEIGHTS, described_nodes, in_use, provisioned, recorded, weighed
 from ksched.report.metrics.needs import NODE_GROUPS, Need
 from ksched.report.metrics.registry import Function, Metric
 
@@ -65,7 +65,7 @@ def _by_resource(run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, f
 def _by_pool(run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
     if periods is None or "pool" not in run.nodes:
         return {}
-    pools = dict.fromkeys([*run.nodes["pool"], *periods["pool"]])
+    pools = pd.concat([described_nodes(run.replay)["pool"], periods["pool"]]).dropna().unique()
     return {str(pool): time_average(run, periods[periods["pool"] == pool], "nodes") for pool in pools}
 
 
