@@ -192,10 +192,10 @@ def load_experiment(
     path = Path(path)
     file = path / FILE if path.is_dir() else path
     if is_experiment_file(path, study):
-        for option, hint in _trace_options(study).items():
-            raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
         if file.suffix not in (".yaml", ".yml"):
             refuse_known_file(file, "experiment")
+        for option, hint in _trace_options(study).items():
+            raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
         document = read_document(file, "experiment file")
     elif of_trace := experiment_of_trace(path, study, data):
         text, folder = of_trace

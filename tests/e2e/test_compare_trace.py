@@ -112,6 +112,12 @@ def test_a_mistake_is_refused_before_any_run(cli, words, message):
     assert not Path("out").exists()
 
 
+def test_a_recording_is_named_as_such_before_its_options_are_judged(cli):
+    recording = Path(__file__).parents[2] / "experiments/pools/recording.jsonl.gz"
+    done = cli("compare", str(recording), "--policy", "MostAllocated", *OUTPUT)
+    assert done.code == 2 and "ksched traces convert recording" in done.err
+
+
 @pytest.mark.slow
 def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
