@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+import subprocess
 from pathlib import Path
 
 import numpy as np
@@ -207,3 +209,13 @@ def test_a_policy_that_makes_jobs_wait_does_not_lower_the_bound():
     ]
     alone, beside = (bounds_of(each, each.workloads[0])["nodes_in_use_mean"] for each in comparisons)
     assert alone == beside > 1
+
+
+@pytest.mark.skipif(not shutil.which("pdflatex"), reason="pdflatex is not on PATH")
+def test_the_latex_table_fits_a_page_of_two_columns(periods, tmp_path):
+    table = main_table(periods.comparison)
+    assert "Counts are" not in table
+    preamble = r"\documentclass[twocolumn]{article}\usepackage{booktabs}"
+    (tmp_path / "a.tex").write_text(f"{preamble}\\begin{{document}}\n{table}\\end{{document}}", encoding="utf-8")
+    done = subprocess.run(["pdflatex", "-halt-on-error", "-draftmode", "a.tex"], cwd=tmp_path, capture_output=True)
+    assert done.returncode == 0 and b"Overfull" not in done.stdout, done.stdout[-1000:]

@@ -12,12 +12,16 @@ from ksched.report.answer.record import Column
 from ksched.report.answer.sentences import assumed
 from ksched.report.page import tables
 from ksched.report.page.overview import describe_workloads, scope, table_notes
-from ksched.report.page.tables import Cell, legends
+from ksched.report.page.tables import Cell, Matrix, legends
 
 _SIGNIFICANCE = {**dict.fromkeys(("better", "worse", "higher", "lower"), "*"), "undecided": " n.s."}
 _MOST_COLUMNS = 5
 _LINE = 110
 """The characters in ``\\scriptsize`` that fit across two columns, besides the space between cells."""
+_HEADING_LINE = 90
+"""Likewise in ``\\small``."""
+_HEADING = 16
+"""Longer headings are wrapped if their line does not fit."""
 _NAME = 24
 """Longer policy names are wrapped."""
 UNICODE_MACRO = r"""% Print a character if XeLaTeX or LuaLaTeX has a font for it, and otherwise its code point.
@@ -72,7 +76,8 @@ def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool)
     matrix = tables.main_table(comparison, columns)
     below = [[max(cell.small, cell.typical, key=len) + " n.s." for cell in cells] for _, cells in matrix.rows]
     widths = [max(map(len, column)) for column in zip(matrix.columns, *below, strict=True)]
-    is_wide = min(max(_width(name) for name, _ in matrix.rows), _NAME) + sum(widths) > _LINE
+    name_width = min(max(_width(name) for name, _ in matrix.rows), _NAME)
+    is_wide = name_width + sum(widths) > _LINE
     rows, printed = [], ""
     for name, cells in matrix.rows:
         printed += "".join(cell.text + cell.small for cell in cells)
@@ -81,11 +86,13 @@ def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool)
         changes = _lines_of_changes(cells, comparison.replicate_name, is_wide)
         rows += [_row(line, r"\scriptsize ") for line in changes if any(line[1:])]
 
-    notes = [str(comparison.answer)] if is_first else list(assumed(comparison.answer))
-    notes += describe_workloads(comparison, with_load=False)
     extent = scope(comparison)
-    notes += [extent, f"Changes are against {comparison.baseline}; brackets hold 95% confidence intervals."]
-    notes += [note for note in table_notes(comparison, columns) if note not in extent]
+    if is_first:
+        notes = [str(comparison.answer), *describe_workloads(comparison, with_load=False), extent]
+    else:
+        notes = ["Further metrics of the runs in the previous table.", *assumed(comparison.answer)]
+    notes.append(f"Changes are against {comparison.baseline}; brackets hold 95% confidence intervals.")
+    notes += [note for note in table_notes(comparison, columns, has_counts=False) if note not in extent]
     notes.append("*: significant; n.s.: not significant after Holm correction.")
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
     caption = " ".join(filter(None, notes)).replace("`", "")
@@ -95,7 +102,7 @@ def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool)
         rf"\caption[Comparison of policies]{{{escape(caption)}}}",
         rf"\begin{{tabular}}{{l{'r' * len(columns)}}}",
         r"\toprule",
-        _row([matrix.corner.capitalize(), *matrix.columns]),
+        _headings(matrix, name_width),
         r"\midrule",
         *rows,
         r"\bottomrule",
@@ -103,6 +110,15 @@ def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool)
         r"\end{table*}",
     ]
     return "\n".join(lines)
+
+
+def _headings(matrix: Matrix, name_width: int) -> str:
+    is_wide = name_width + sum(map(len, matrix.columns)) > _HEADING_LINE
+    cells = [f"{{{escape(matrix.corner.capitalize())}}}"]
+    for heading in matrix.columns:
+        box = r"\parbox[b]{7em}{\raggedleft " if is_wide and len(heading) > _HEADING else "{"
+        cells.append(f"{box}{escape(heading)}}}")
+    return " & ".join(cells) + r" \\"
 
 
 def _lines_of_changes(cells: Sequence[Cell], replicate_name: str, is_wide: bool) -> Iterator[list[str]]:

@@ -155,7 +155,7 @@ def notation(comparison: Comparison) -> str:
     return f"{text} Brackets are 95% confidence intervals."
 
 
-def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+def table_notes(comparison: Comparison, columns: Sequence[Column], *, has_counts: bool = True) -> list[str]:
     """Explain the verdicts of a table, and those of its metrics that are easily misread."""
     notes = []
     if len(comparison.frame) and comparison.frame["p_typical"].notna().any():
@@ -163,10 +163,9 @@ def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
             f"Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction); intervals are unadjusted."
         )
         if not comparison.is_resampled:
-            notes.append(
-                f"Counts are of better, tied and worse {comparison.replicate_name}s. The typical change leaves out "
-                "ties, and can differ in sign from the mean's."
-            )
+            if has_counts:
+                notes.append(f"Counts are of better, tied and worse {comparison.replicate_name}s.")
+            notes.append("The typical change leaves out ties, and can differ in sign from the mean's.")
     notes += _percentile_note(comparison, columns)
     for column in columns:
         if column.metric == "makespan":
