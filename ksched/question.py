@@ -141,8 +141,8 @@ def workload_of(
     resources = {config["replay"].get("resource") or "gpu" for config in configs}
     is_filled = modes == {"inflate"} and len(resources) == 1
     settings = {**experiment, **(experiment.get("axes") or {})}
-    groups = [group for config in configs for group in _autoscaling(config).get("groups", {}).values()]
-    if groups and not any(_autoscaling(config).get("recorded") for config in configs):
+    groups = [group for config in configs for group in autoscaling_of(config).get("groups", {}).values()]
+    if groups and not any(autoscaling_of(config).get("recorded") for config in configs):
         traits = _with_groups(traits, groups)
     return Workload(
         traits,
@@ -157,10 +157,11 @@ def workload_of(
 
 def has_node_groups(config: Mapping[str, Any]) -> bool:
     """Return whether a run's nodes are paid for while they exist, and others may join."""
-    return bool(_autoscaling(config).get("groups") or _autoscaling(config).get("recorded"))
+    return bool(autoscaling_of(config).get("groups") or autoscaling_of(config).get("recorded"))
 
 
-def _autoscaling(config: Mapping[str, Any]) -> Mapping[str, Any]:
+def autoscaling_of(config: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a run's options of node groups and their autoscaler, which are empty if it has none."""
     return (config.get("cluster") or {}).get("autoscaling") or {}
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from statistics import fmean
 
-from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, has_node_groups
+from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, autoscaling_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
@@ -84,7 +84,7 @@ def _adds_autoscaler(run: Run) -> bool:
 def _removes_no_node(comparison: Comparison) -> bool:
     """Return whether every run has an autoscaler, which kept all nodes until the last arrival."""
     for run in _all_runs(comparison):
-        autoscaling = (run.config.get("cluster") or {}).get("autoscaling") or {}
+        autoscaling = autoscaling_of(run.config)
         if not (autoscaling.get("recorded") or autoscaling.get("scaler")):
             return False
         replay = comparison.tables(run).replay
