@@ -355,7 +355,7 @@ def _lasting_change(answer: Answer) -> Iterator[str]:
     if results := [finding.result for finding in answer.findings if finding.outlasts_periods]:
         kind = "loss" if all(result.is_worse for result in results) else "gain"
         methods = "`replicates: {cells: 8}` can, or in a small cluster `--draws 12`"
-        yield f"Separate periods start afresh, so they cannot see a {kind} that builds up; {methods}."
+        yield f"Separate periods share no decision, so they cannot see a {kind} that builds up; {methods}."
 
 
 def assumed(answer: Answer) -> Iterator[str]:
