@@ -120,7 +120,9 @@ class Refusals:
     def sentence(self) -> str:
         """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""
         if not self.counts and self.reasons:
-            return "; ".join(f"{reason} (pods: {pods:,})" for reason, pods in self.reasons.most_common(3))
+            reason, pods = self.reasons.most_common(1)[0]
+            total = self.reasons.total()
+            return f"{reason} (pods: {pods:,})" if pods == total else f"{reason} (pods: {pods:,} of {total:,})"
         if not self.counts:
             return "no node was evaluated"
         (plugin, reason), most = self.counts.most_common(1)[0]
