@@ -51,22 +51,33 @@ def test_run_json_names_the_path_and_the_key_is_stored_only_if_set(tmp_path):
     }
 
 
-@pytest.mark.sample(2)
+NO_EXECUTE = {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}
+
+
 @pytest.mark.parametrize(
-    ("cluster", "node", "reason"),
+    ("replay", "cluster", "node", "reason"),
     [
-        ({"runtime": {"sigterm_exit_code": 0}}, {}, "runtime.sigterm_exit_code"),
-        ({"scheduler": {"decision": "1ms"}}, {}, "latencies"),
-        ({"usage": {}}, {}, "usage"),
-        ({}, {"t_remove": 5 * S}, "nodes"),
-        ({}, {"taints": [{"key": "a", "value": "", "effect": "NoExecute"}]}, "NoExecute"),
+        (TIMED, {"runtime": {"sigterm_exit_code": 0}}, {}, "runtime.sigterm_exit_code"),
+        (TIMED, {"scheduler": {"decision": "1ms"}}, {}, "latencies"),
+        (TIMED, {"usage": {}}, {}, "usage"),
+        ({"mode": "snapshot"}, {}, NO_EXECUTE, "NoExecute"),
     ],
 )
 @pytest.mark.slow
-def test_what_the_direct_path_lacks_selects_the_full_model(tmp_path, cluster, node, reason):
+def test_what_the_direct_path_lacks_selects_the_full_model(tmp_path, replay, cluster, node, reason):
     make_trace(tmp_path, [{}], [{}, node])
-    output = run_one(tmp_path, TIMED, cluster=cluster)
+    output = run_one(tmp_path, replay, cluster=cluster)
     assert output.path == "full" and reason in output.path_reason
+
+
+@pytest.mark.parametrize("node", [{"t_remove": 5 * S}, NO_EXECUTE], ids=["leaves", "NoExecute"])
+@pytest.mark.slow
+def test_a_node_that_evicts_no_pod_keeps_the_direct_path(tmp_path, node):
+    make_trace(tmp_path, [{}], [{}, node])
+    direct = run_one(tmp_path, TIMED)
+    full = run_one(tmp_path, TIMED, cluster={"full_model": True})
+    assert (direct.path, full.path) == ("direct", "full")
+    assert direct.tables["pods"].equals(full.tables["pods"])
 
 
 @pytest.mark.parametrize(
