@@ -9,6 +9,7 @@ import pytest
 
 import ksched
 from ksched.inspection.reopen import find_run
+from ksched.inspection.stored_explanation import StoredExplanation
 from ksched.report.analysis.estimates import FEW_BLOCKS
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.test_inspection import command
@@ -18,6 +19,8 @@ RESULTS = FOLDER / "results"
 BOOTSTRAPPED = Path(__file__).parent / "0.6.0" / "resampled"
 PERIODS = Path(__file__).parent / "0.7.0" / "periods"
 PLACEMENT = Path(__file__).parent / "0.8.0" / "placement"
+SAVINGS = Path(__file__).parent / "0.9.0" / "savings"
+CELLS = Path(__file__).parent / "0.9.0" / "cells"
 
 pytestmark = pytest.mark.slow
 
@@ -46,7 +49,7 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_pat
     assert ksched.results(results)["status"].tolist() == ["done"] * 18
 
 
-@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS, PLACEMENT], ids=["bootstrap", "periods", "placement"])
+@pytest.mark.parametrize("folder", [BOOTSTRAPPED, PERIODS, PLACEMENT, SAVINGS, CELLS], ids=lambda folder: folder.name)
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -71,3 +74,12 @@ def test_explain_life_and_diff_simulate_a_draw_again(folder):
     lived = json.loads(command("life", run.folder, "--pod", pod["pod"], "-o", "json"))
     assert {pod["t_create_us"], pod["t_scheduled_us"]} <= {event["t_us"] for event in lived["events"]}
     assert ksched.diff(run_of(folder, "default", 3).folder, run.folder).differing > 0
+
+
+@pytest.mark.parametrize("folder", [SAVINGS, CELLS], ids=lambda folder: folder.name)
+def test_explain_simulates_a_run_with_prices_again(folder):
+    run = run_of(folder, "packed", 2)
+    decision = run.rows("decisions")[-1]
+    explained = ksched.explain_run(run.folder, decision["pod"])
+    assert not isinstance(explained, StoredExplanation)
+    assert explained.decision.node == decision["node"]
