@@ -259,7 +259,7 @@ def origin_of(trace: Trace) -> str:
 def has_synthetic_requests(trace: Trace) -> bool:
     """Return whether ksched made a trace's requested run times from its true ones."""
     is_generated = trace.manifest.importer == "ksched.traces.generate"
-    return is_generated or any(edit.startswith("requested run times: ") for edit in trace.manifest.edits)
+    return is_generated or trace.manifest.applied.has_synthetic_requests
 
 
 def build_workload(workload: NamedWorkload, source: Trace) -> Trace:
@@ -304,7 +304,12 @@ def _first_cells(workload: NamedWorkload, source: Trace) -> Trace:
 
     is_kept = deal_jobs(source.tables(), workload.source_cells) < workload.cells
     edit = f"cells 1 to {workload.cells} of {workload.source_cells}: {int(is_kept.sum()):,} of {len(is_kept):,} jobs"
-    manifest = source.manifest.model_copy(update={"edits": (*source.manifest.edits, edit), "content_hash": None})
+    changed = {
+        "edits": (*source.manifest.edits, edit),
+        "applied": source.manifest.applied.altered(),
+        "content_hash": None,
+    }
+    manifest = source.manifest.model_copy(update=changed)
     return Trace.from_tables(manifest, keep_pods(source.tables(), is_kept[workload_rows(source)]), source.where)
 
 
@@ -346,6 +351,7 @@ def _manifest(workload: NamedWorkload, period: Manifest, tables: dict[str, pa.Ta
         "replay_mode": "timestamp",
         "t_end_us": last_time(tables["pods"]),
         "edits": tuple(edits),
+        "applied": period.applied.altered(has_synthetic_requests=workload.estimates == "synthetic"),
         "notes": tuple(notes),
         # These count rows of the whole source.
         "changes": {},

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
@@ -222,8 +221,7 @@ def _named(node: Node, name: str) -> Node:
 def _has_recorded_nodes(trace: Trace) -> bool:
     manifest = trace.manifest
     proposed = any(change.startswith(PROPOSED_NODES) for change in manifest.changes)
-    # The edit "nodes 50%" keeps some of the nodes; "nodes machines.csv" replaces them.
-    replaced = any(re.match(r"nodes (?![\d.]+%?:)", edit) for edit in manifest.edits)
+    replaced = manifest.applied.has_other_nodes
     return (manifest.importer in _RECORDINGS and not (proposed or replaced)) or not trace.nodes["details"].null_count
 
 

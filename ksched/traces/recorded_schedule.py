@@ -14,9 +14,6 @@ from ksched.traces.specs import object_name
 from ksched.traces.times import daemon_rows, last_time, services
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 
-_WINDOW_EDIT = "from "
-"""Every other edit changes the load or the nodes, so the recorded times describe a different system."""
-
 
 class _Replicas(NamedTuple):
     """For each replica: the row of its last attempt, and how long it had no node (us)."""
@@ -27,7 +24,7 @@ class _Replicas(NamedTuple):
 
 def is_as_recorded(trace: Trace) -> bool:
     """Return whether a trace has no edit other than a window and prices."""
-    return all(edit.startswith((_WINDOW_EDIT, "prices")) for edit in trace.manifest.edits)
+    return trace.manifest.applied.is_as_recorded
 
 
 def recorded_schedule(trace: Trace) -> pa.Table | None:

@@ -20,8 +20,6 @@ from ksched.traces.schema import (
 from ksched.traces.times import cut_off
 from ksched.traces.trace import Trace, column, valid
 
-KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
-"""A marker in the record of a node edit."""
 _HISTORY_OF_PODS = (
     "ksched 0.5.0 or earlier converted this history, so it lacks gangs and waits in queues, runs replacement pods as "
     "new work, and replays every node's departure as a crash; convert it again"
@@ -53,7 +51,7 @@ def left_out(trace: Trace, mode: ReplayMode = "timestamp") -> dict[str, int]:
 
 def remarks(trace: Trace, mode: ReplayMode) -> list[str]:
     """Return one warning for each way in which a replay in this mode differs from the trace."""
-    reported = [f"the edit {edit}" for edit in trace.manifest.edits if KINDS_REMOVED in edit]
+    reported = [f"the edit {edit}" for edit in trace.manifest.applied.warnings]
     reported += [note.removeprefix(WARNING) for note in trace.manifest.notes if note.startswith(REPEATED_BY_RUNS)]
     is_history = trace.manifest.source in (AUDIT_LOG_SOURCE, RECORDING_SOURCE)
     if is_history and trace.manifest.importer_version < JOB_HISTORY_VERSION:

@@ -275,6 +275,7 @@ def cut_window(trace: Trace, begin: int, end: int, keeps_times: bool = False) ->
         edits = (*trace.manifest.edits, f"the pods that run from {Window(0, begin, end).label}")
         # With the clock of the whole trace, faults and energy prices keep their times.
         changed = {"edits": edits, "content_hash": None, "generator": None, "origin_us": first_submission(trace)}
+        changed["applied"] = trace.manifest.applied.altered()
         manifest = trace.manifest.model_copy(update=changed)
         cut = Trace.from_tables(manifest, pods_of_period(trace.tables(), begin, end), trace.where)
     else:
@@ -300,8 +301,7 @@ def suggest_replicates(trace: Trace, draws: int, *, method: str = "windows") -> 
     A generated trace gets ``draws``. A recorded one gets the key ``method`` if it is long enough. Periods of either
     kind fall back to draws, and draws to windows.
     """
-    is_one_cell = any(edit.startswith("cell ") for edit in trace.manifest.edits)
-    if not is_one_cell and (own := own_replicates(named_workload_of(trace))):
+    if not trace.manifest.applied.is_cell and (own := own_replicates(named_workload_of(trace))):
         return own
     config = generator_of(trace)
     arrivals = len(arrival_times(trace))

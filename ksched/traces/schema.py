@@ -18,6 +18,7 @@ from pydantic import Field
 from ksched.common import nouns
 from ksched.common.files import file_sha256
 from ksched.common.options import Options
+from ksched.traces.applied_edits import AppliedEdits
 
 
 class WorkloadKind(enum.IntEnum):
@@ -555,6 +556,7 @@ class Manifest(Options):
         default_factory=dict, description="Values the importer does not know and left empty, with their rows."
     )
     edits: tuple[str, ...] = Field(default=(), description="The edits applied by `ksched traces edit`, in order.")
+    applied: AppliedEdits = Field(default=AppliedEdits(), description="The effect of these edits, as values.")
     importer: str = Field(default="ksched", description="The importer's name.")
     importer_version: str = Field(default="1", description="Its version.")
     generator: dict[str, Any] | None = Field(default=None, description="Configuration of a generated trace.")

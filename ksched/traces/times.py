@@ -28,7 +28,7 @@ def observed_end(trace: Trace) -> int | None:
     if manifest.replay_mode != "timestamp" or trace.pods["metadata"].null_count == trace.pods.num_rows:
         return None
     # At another load, the time after the last arrival has no recorded length.
-    return None if any(edit.startswith("load ") for edit in manifest.edits) else manifest.t_end_us
+    return None if manifest.applied.load != 1 else manifest.t_end_us
 
 
 def observed_span(trace: Trace) -> int | None:

@@ -19,6 +19,7 @@ import pyarrow.parquet as pq
 from ksched.common.encoding import printable
 from ksched.documents import described, read_document, validated
 from ksched.errors import InputError
+from ksched.traces.applied_edits import migrate_edits
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
 from ksched.traces.validate import check_references, conform
 
@@ -221,7 +222,10 @@ def read_manifest(directory: Path) -> Manifest:
         raise InputError(
             f"expected a map with the manifest of a trace, found {described(document.data)}", where=str(path)
         )
-    return validated(Manifest, document)
+    manifest = validated(Manifest, document)
+    if "applied" in document.data:
+        return manifest
+    return manifest.model_copy(update={"applied": migrate_edits(manifest.edits)})
 
 
 def _read_table(path: Path, schema: TableSchema) -> pa.Table:
@@ -288,7 +292,11 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
         for name, table in tables.items():
             _write_table(table, TABLES[name], staging / f"{name}.parquet")
         # Earlier releases reject unknown keys, so an empty one is left out.
-        data = manifest.model_dump(mode="json", exclude=None if manifest.warnings else {"warnings"})
+        data = manifest.model_dump(mode="json")
+        if not manifest.warnings:
+            del data["warnings"]
+        if not manifest.edits:
+            del data["applied"]
         text = json.dumps(data, indent=2, ensure_ascii=False)
         (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
         _publish(staging, directory, tables)

@@ -143,11 +143,12 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         20
     """
     tables, manifest = trace.tables(), trace.manifest
-    applied: list[str] = []
+    descriptions: list[str] = []
+    applied = manifest.applied
     observed_us = manifest.t_end_us
 
     def apply(name: str, edit: Callable[..., Change], *arguments: object) -> None:
-        nonlocal tables, manifest, observed_us
+        nonlocal tables, manifest, applied, observed_us
         try:
             change = edit(tables, *arguments)
         except InputError as error:
@@ -159,7 +160,14 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         if manifest.epoch_unix_us is not None:
             manifest = manifest.model_copy(update={"epoch_unix_us": manifest.epoch_unix_us + change.zero})
         manifest = manifest.model_copy(update={"notes": (*manifest.notes, *change.notes)})
-        applied.append(f"{name}: {change.summary}")
+        descriptions.append(f"{name}: {change.summary}")
+        # After any other edit, the recorded times describe a different system.
+        if edit not in (window, priced):
+            applied = applied.altered()
+        if change.replaces_nodes:
+            applied = applied.altered(has_other_nodes=True)
+        if change.is_warning:
+            applied = applied.model_copy(update={"warnings": (*applied.warnings, descriptions[-1])})
 
     # A price names a pool of the nodes that are replayed. The trace's own get theirs before a window drops some.
     if edits.prices and edits.nodes is None:
@@ -175,6 +183,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"sample {edits.sample} by {edits.by}, seed {edits.seed}", sampled, edits.sample, edits.by, edits.seed)
     if edits.load != 1:
         apply(f"load {edits.load:g}", faster, edits.load)
+        applied = applied.altered(load=applied.load * edits.load)
     if edits.nodes is not None:
         apply(f"nodes {Path(edits.nodes).name}", other_machines, edits.nodes, data)
     if edits.prices and edits.nodes is not None:
@@ -187,14 +196,17 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
         apply(f"mark jobs {job_mark}", marked_jobs, job_mark, [edits.seed, 2, number])
     if edits.cell is not None:
         apply(f"cell {edits.cell[0]} of {edits.cell[1]}", cell_of, *edits.cell)
+        applied = applied.altered(is_cell=True)
     if edits.draw is not None:
         apply(f"draw {edits.draw} of its {edits.resample}", resampled, edits.resample, edits.draw, edits.blocks)
-    if not applied:
+        applied = applied.altered(is_draw=True)
+    if not descriptions:
         return trace
     # The recording of a cluster goes on after its last pod event.
     is_observed = "objects" in tables and edits.load == 1
     changed = {
-        "edits": (*manifest.edits, *applied),
+        "edits": (*manifest.edits, *descriptions),
+        "applied": applied,
         "t_start_us": int(column(tables["pods"], "t_submit").min()),
         "t_end_us": observed_us if is_observed else last_time(tables["pods"]),
         "content_hash": None,

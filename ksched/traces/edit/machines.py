@@ -17,7 +17,6 @@ from ksched.traces.edit.scaling import NodeCounts, scaled
 from ksched.traces.edit.tables import Change, Tables, keep_nodes
 from ksched.traces.nodes import partition_label
 from ksched.traces.pools import NodePools, described, pool_label
-from ksched.traces.remarks import KINDS_REMOVED
 from ksched.traces.schema import NODES
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, column
@@ -25,6 +24,7 @@ from ksched.traces.validate import conform
 
 ALL_NODES = "all"
 _MOST_NAMED = 3
+_KINDS_REMOVED = "no node of these kinds is left, so jobs that need one never start"
 
 
 def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
@@ -38,7 +38,8 @@ def other_machines(tables: Tables, wanted: str, data: Path | None) -> Change:
         models = _gpu_models(nodes)
         gone = _gone(nodes, (column(nodes, "gpu_count") > 0) & ~np.isin(models, _gpu_models(other)), models)
         summary = f"{int(column(other, 'count').sum()):,} instead of {there:,}{gone}"
-        return Change(keep_nodes(tables, nodes.slice(0, 0)) | {"nodes": other}, summary, notes=notes)
+        result = keep_nodes(tables, nodes.slice(0, 0)) | {"nodes": other}
+        return Change(result, summary, notes=notes, replaces_nodes=True, is_warning=bool(gone))
     return resized(tables, ALL_NODES, wanted)
 
 
@@ -61,7 +62,8 @@ def resized(tables: Tables, kind: str, wanted: str) -> Change:
         summary += " at a time (the median), and in proportion as nodes join and leave"
     pools, left = NodePools(tables), set(column(result["nodes"], "node_id").tolist())
     pools_left = pools.pool[np.isin(column(nodes, "node_id"), list(left))]
-    return Change(result, summary + _gone(nodes, ~np.isin(pools.pool, pools_left), pools.pool))
+    gone = _gone(nodes, ~np.isin(pools.pool, pools_left), pools.pool)
+    return Change(result, summary + gone, is_warning=bool(gone))
 
 
 def nodes_of_kind(tables: Tables, kind: str) -> Array:
@@ -119,7 +121,7 @@ def _gone(before: pa.Table, is_gone: Array, kinds: Array) -> str:
         return ""
     largest = sorted(gone.values(), key=lambda row: -before["gpu_count"][row].as_py())[:_MOST_NAMED]
     more = f", and {len(gone) - len(largest):,} more" if len(gone) > len(largest) else ""
-    return f"; {KINDS_REMOVED}: {', '.join(map(_described, before.take(largest).to_pylist()))}{more}"
+    return f"; {_KINDS_REMOVED}: {', '.join(map(_described, before.take(largest).to_pylist()))}{more}"
 
 
 def _described(node: dict[str, Any]) -> str:

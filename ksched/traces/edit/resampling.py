@@ -224,7 +224,7 @@ def _renamed(table: pa.Table, copy: Array) -> pa.Table:
 def undrawn_names(trace: Trace) -> pa.ChunkedArray:
     """Return the name that each job had before a draw repeated it."""
     names = trace.workloads["name"].cast(pa.utf8())
-    if not any(edit.startswith("draw ") for edit in trace.manifest.edits):
+    if not trace.manifest.applied.is_draw:
         return names
     stems = pc.replace_substring_regex(names, r"-copy\d+$", "")
     return pc.if_else(pc.is_in(stems, names), stems, names)  # the first copy keeps its name

@@ -28,6 +28,9 @@ class Change(NamedTuple):
     """Additions to the manifest's notes."""
     end: int = 2**62
     """Where the edit has cut the trace off, on the new clock (us)."""
+    replaces_nodes: bool = False
+    is_warning: bool = False
+    """Whether every run repeats the summary."""
 
 
 POD_TIMES = ("t_submit", "t_eligible", "t_sched", "t_start", "t_end")
