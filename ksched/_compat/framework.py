@@ -18,6 +18,7 @@ from ksched.framework.mistakes import plugin_error
 from ksched.framework.plugin_record import read_plugin
 from ksched.framework.preempt.preemption import DryRuns, RowMemory
 from ksched.framework.preempt.what_if import WhatIf, nominated_everywhere
+from ksched.framework.queue import SchedulingQueue
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 
@@ -127,3 +128,16 @@ class _JobPlan(JobPlan):
     def may_fit(self, rows: IntArray) -> BoolArray:
         """Rule out jobs that cannot start on the free capacity."""
         return self.may_fit_on_nodes(rows)
+
+
+@added_to(SchedulingQueue)
+class _SchedulingQueue(SchedulingQueue):
+    @deprecated("SchedulingQueue.next_cohorts", "SchedulingQueue.next_bundles", since="0.10.0")
+    def next_cohorts(self, now: int, most: int) -> list[Any]:
+        """Return ``next_bundles(now, most)``."""
+        return self.next_bundles(now, most)
+
+    @deprecated("SchedulingQueue.next_cohort", "SchedulingQueue.next_bundles", since="0.10.0")
+    def next_cohort(self) -> Any:
+        """Return the bundle that ``pop`` would take the next pod from, if any."""
+        return next(iter(self.next_bundles(0, 1)), None)

@@ -15,7 +15,7 @@ from ksched import report
 from ksched.common.encoding import printable
 from ksched.errors import LessWorkWarning
 from ksched.experiments.store import writing
-from ksched.question import NODES_IN_USE
+from ksched.question import IN_USE, PROVISIONED
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -31,6 +31,10 @@ SUMMARY = (
     "submitted_jobs", "completed_jobs", "lost_jobs", "never_started_jobs", "job_completion_mean", "job_completion_p99",
     "job_wait_mean", "job_wait_p99", "makespan", "allocation_mean",
 )  # fmt: skip
+_USUAL = ("scheduled_pods", "failed_pods", "pending_mean", "pending_p99", "cost", "node_hours", *IN_USE, *PROVISIONED)
+"""Further columns where no primary metric is named. Programs read them, so they must not depend on the question."""
+_USUAL_WITH_TIMES = ("stranded_mean", "imbalance_mean")
+_USUAL_WITHOUT_TIMES = ("stranded_final", "imbalance_final", "allocation_final")
 _WIDTH = 110
 _HTML = '<pre style="line-height: 1.25; white-space: pre; overflow-x: auto">{code}</pre>'
 
@@ -105,8 +109,8 @@ class Evaluation:
 
         Args:
             metrics: The metrics to compute. The default is the job balance, JCT, wait, makespan, allocation, and the
-                primary and custom metrics; without primary ones, also those of placement. A metric with parts has a
-                column for each, such as ``allocation_mean.cpu``.
+                primary and custom metrics; without primary ones, also those of placement and cost. A metric with
+                parts has a column for each, such as ``allocation_mean.cpu``.
 
         Returns:
             The table. ``attrs["less_work"]`` lists the rows of policies that did less work than another, if there are
@@ -119,18 +123,10 @@ class Evaluation:
 
         from ksched.report.analysis.grid import Grid, baseline_of
         from ksched.report.analysis.means import Key, Values
-        from ksched.report.analysis.primary import metrics_of, own_metrics, question_of
-        from ksched.report.answer.columns import PREFERENCES
+        from ksched.report.analysis.primary import metrics_of
 
         if metrics is None:
-            named = metrics_of(self._results, self._metrics)
-            question = question_of(self._results, named)
-            metrics = [
-                *SUMMARY,
-                *(text.partition(".")[0] for text in (*question.metrics, *question.further)),
-                *(() if named.names else (NODES_IN_USE, *PREFERENCES)),
-                *sorted(metric.name for metric in own_metrics(named.known)),
-            ]
+            metrics = self._default_metrics()
         texts = [metrics] if isinstance(metrics, str) else metrics
         known, names = metrics_of(self._results, self._metrics, texts, where="summary")
         keys = [(name, part) for name, _, part in (text.partition(".") for text in names)]
@@ -151,6 +147,20 @@ class Evaluation:
                 text = f"{policy} {behind.against(other)}{place} ({behind}), so its times are not comparable"
                 warnings.warn(text, LessWorkWarning, stacklevel=2)
         return table
+
+    def _default_metrics(self) -> list[str]:
+        """Name the metrics of :meth:`summary`, which include every one that the headline may have."""
+        from ksched.report.analysis.primary import metrics_of, own_metrics, question_of
+        from ksched.report.answer.columns import PREFERENCES, TIE_BREAKERS
+
+        named = metrics_of(self._results, self._metrics)
+        question = question_of(self._results, named)
+        names = [*SUMMARY, *(text.partition(".")[0] for text in (*question.metrics, *question.further))]
+        if not named.names:
+            is_timed = any(run.pending_time_meaningful for run in self._results.finished)
+            names += _USUAL_WITH_TIMES if is_timed else _USUAL_WITHOUT_TIMES
+            names += [*_USUAL, *PREFERENCES, *TIE_BREAKERS]
+        return names + sorted(metric.name for metric in own_metrics(named.known))
 
     def plot(self, name: str, **options: Any) -> Any:
         """Draw a figure of the report.

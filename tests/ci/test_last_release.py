@@ -5,12 +5,14 @@ import subprocess
 
 import pytest
 
-from tests.released.last_release import ACCEPTED, ROOT, accepted_failures, main, problems, releases, vanished
+from tests.released.last_release import ACCEPTED, ROOT, accepted_failures, failures, main, problems, releases, vanished
+from tests.released.missing_names import isolate_missing_names
 
 OLD_TESTS = """
 import warnings
 
 import ksched
+import ksched.gone
 
 def test_imports_the_installed_package():
     warnings.warn("a program that gets a warning still works", DeprecationWarning)
@@ -66,3 +68,36 @@ def test_a_failure_of_the_last_release_has_to_be_explained(tmp_path, monkeypatch
     main([], tmp_path)
     with pytest.raises(SystemExit, match="git cannot read the commit 0000000"):
         main(["--release", "0.1.0"], tmp_path)
+
+
+@pytest.mark.parametrize("entry", ["tests/e2e", "tests/e2e/test_old.py", "tests/e2e/test_old.py::TestAll"])
+def test_only_a_single_test_can_be_accepted(tmp_path, entry):
+    write(tmp_path, {ACCEPTED: f'[internal]\n"{entry}" = "a module has moved"'})
+    with pytest.raises(SystemExit, match="expected a single test"):
+        accepted_failures(tmp_path)
+
+
+WITH_MISSING_NAMES = """
+from __future__ import annotations
+import pytest
+from helper import CASES, SECOND
+
+def test_passes(): assert SECOND == 10**9
+
+def test_regression(): assert SECOND == 1
+
+def test_uses_the_name(): assert CASES
+
+@pytest.mark.parametrize("case", CASES)
+def test_is_defined_with_it(case): assert case
+"""
+
+
+@pytest.mark.slow
+def test_a_missing_name_fails_only_the_tests_that_use_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    helper = "from ksched.units import GONE, SECOND\nCASES = [GONE]"
+    write(tmp_path, {"tests/e2e/helper.py": helper, "tests/e2e/test_old.py": WITH_MISSING_NAMES, "pytest.ini": ""})
+    isolate_missing_names(tmp_path / "tests")
+    failed = [test.partition("::")[2] for test in failures(tmp_path, [])]
+    assert failed == ["test_is_defined_with_it", "test_regression", "test_uses_the_name"]

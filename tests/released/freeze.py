@@ -16,6 +16,7 @@ import ksched.experiments
 from docs.tools.public_names import by_module, manual, public_names, shipped_code
 from tests.released.interface import interface
 from tests.released.signatures import signatures
+from tests.released.summary_columns import STUDIES, summary_columns
 
 
 def freeze_interface(folder: Path) -> None:
@@ -33,6 +34,8 @@ def freeze_interface(folder: Path) -> None:
         "interface.json": json.dumps(interface(), indent=1, sort_keys=True),
         "signatures.json": json.dumps(offered, indent=1, sort_keys=True),
         "experiments_signatures.json": json.dumps(exported, indent=1, sort_keys=True),
+        "other_members.txt": "\n".join(sorted(found.keys() - offered.keys())),
+        "summary_columns.json": json.dumps({study: summary_columns(study) for study in STUDIES}, indent=1),
         "imports.txt": "\n".join(f"{module}: {', '.join(group)}" for module, group in by_module(names)),
         "modules.txt": "\n".join(sorted(set(re.findall(r"python -m (ksched\.[\w.]+)", text)))),
     }

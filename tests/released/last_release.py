@@ -16,6 +16,8 @@ import tomllib
 from collections import Counter
 from pathlib import Path
 
+from tests.released.missing_names import isolate_missing_names
+
 ROOT = Path(__file__).resolve().parents[2]
 ACCEPTED = Path("tests/released/accepted_failures.toml")
 REASONS = ("corrected", "wording", "internal")
@@ -32,6 +34,7 @@ PUBLIC_TESTS = (
 )
 """The manual's examples, the commands, and the packages whose tests mostly call public names."""
 SOURCE = ("ksched/", "plugins/")
+_SINGLE_TEST = re.compile(r"tests/[\w/]+\.py(::\w+)?::test_\w+(\[.*\])?")
 
 
 def releases(root):
@@ -88,11 +91,16 @@ def failures(folder, pytest_arguments):
 
 
 def accepted_failures(root):
-    """Return the tests that may fail. Each is a case, or a function with all its cases, or an unimportable file."""
+    """Return the tests that may fail. Each is a case, or a function with all its cases."""
     sections = tomllib.loads((root / ACCEPTED).read_text("utf-8"))
     if unknown := sections.keys() - REASONS:
         sys.exit(f"{ACCEPTED}: expected the sections {', '.join(REASONS)}, found {', '.join(sorted(unknown))}")
-    return {test for section in sections.values() for test in section}
+    accepted = {test for section in sections.values() for test in section}
+    for test in sorted(accepted):
+        # A whole file or class would hide the failures that have another cause.
+        if not _SINGLE_TEST.fullmatch(test):
+            sys.exit(f"{ACCEPTED}: expected a single test, as tests/FILE::FUNCTION, found {test}")
+    return accepted
 
 
 def problems(failed, accepted):
@@ -123,6 +131,7 @@ def main(arguments, root=ROOT):
         print(f"test functions that have vanished since {options.release}: {len(gone)}", *gone, sep="\n  ", flush=True)
         if options.vanished:
             return
+        isolate_missing_names(folder / "tests")
         failed = failures(folder, pytest_arguments)
     if lines := problems(failed, accepted):
         sys.exit("\n".join(lines))

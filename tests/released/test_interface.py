@@ -65,6 +65,19 @@ def test_released_calls_still_bind(path: Path) -> None:
     assert broken == {}
 
 
+@pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
+def test_public_classes_keep_the_members_that_no_page_mentioned(version: Path) -> None:
+    gone = []
+    for name in (version / "other_members.txt").read_text().split():
+        module, _, attribute = name.partition(":")
+        __import__(module, fromlist=attribute.split(".")[:1])
+        try:
+            pkgutil.resolve_name(name)
+        except AttributeError:
+            gone.append(name)
+    assert gone == []
+
+
 def test_every_release_lists_what_the_experiments_package_exported() -> None:
     assert [path.parent for path in SIGNATURES if path.stem == "experiments_signatures"] == VERSIONS
 

@@ -21,6 +21,10 @@ COSTS = (
     ("pending_replicas", "lost_jobs", "scheduled_pods", "completed_jobs"),
 )
 """What a gain may cost. Of each group, an answer states the first metric that is worse than the baseline's."""
+_BEFORE_STATE = ("scheduled_pods", "job_completion_mean", "job_wait_p95")
+_AFTER_STATE = ("job_wait_p50", "makespan", "nodes_used")
+TIE_BREAKERS = (*_BEFORE_STATE, *_AFTER_STATE)
+"""Besides the cluster's state, the metrics that can make the headline if all policies tie in the tested ones."""
 HEADLINES = 6
 """The number of metrics that a chart shows at a glance."""
 _MOST_DECLARED = 4
@@ -37,10 +41,10 @@ def headline_columns(comparison: Comparison) -> list[Column]:
     """List the most informative metrics that are defined, primary ones first."""
     statistic = "mean" if comparison.timed else "final"
     resources = comparison.resources
-    wanted = [*comparison.primary, ("scheduled_pods", ""), ("job_completion_mean", ""), ("job_wait_p95", "")]
+    wanted = [*comparison.primary, *keys_of(_BEFORE_STATE)]
     wanted += [(f"stranded_{statistic}", r) for r in resources[:1]]
     wanted += [(f"imbalance_{statistic}", r) for r in resources[:1]]
-    wanted += [("job_wait_p50", ""), ("makespan", ""), ("nodes_used", "")]
+    wanted += keys_of(_AFTER_STATE)
     wanted += [(f"imbalance_{statistic}", r) for r in resources[1:]]
     wanted += [(f"stranded_{statistic}", r) for r in resources[1:]]
 

@@ -42,12 +42,8 @@ def names(pods: list[PodView]) -> list[str]:
     return [pod.name for pod in pods]
 
 
-def backing_off(q: SchedulingQueue) -> list[PodView]:
-    return [queued.pod for place, queued in q.waiting() if place == "backoff"]
-
-
 def where(q: SchedulingQueue) -> dict[str, str]:
-    places = {"active": q.active(), "backoff": backing_off(q), "unschedulable": q.unschedulable(), "gated": q.gated()}
+    places = {"active": q.active(), "backoff": q.backing_off(), "unschedulable": q.unschedulable(), "gated": q.gated()}
     return {pod.name: place for place, pods in places.items() for pod in pods}
 
 
@@ -351,7 +347,7 @@ def test_an_update(sentence: str, plugins: list[str], may_help: bool, now: int, 
     fail(q, 0, *plugins)
     q.update(pod("p", labels={"new": "yes"}), now, may_help=may_help)
     assert where(q) == {"p": place}
-    every = [*q.active(), *backing_off(q), *q.unschedulable()]
+    every = [*q.active(), *q.backing_off(), *q.unschedulable()]
     assert [p.labels for p in every] == [{"new": "yes"}], "the pod is the new one"
 
 
