@@ -110,6 +110,17 @@ class Document:
         text = self.written(path) if is_unchanged and not isinstance(data, str) else None
         return data if text is None else Verbatim(text)
 
+    def embedded(self, path: KeyPath) -> list[Document]:
+        """Parse the documents in the string at ``path``; raise InputError as :func:`load_documents` does.
+
+        A literal block has the lines of the file. Those of another string count from its start, and follow its key.
+        """
+        text = reduce(getitem, path, self.data)
+        line = self._places.block_line(path) if isinstance(self._places, YamlPlaces) else None
+        if line is None:
+            return load_documents(text, f"{self.file}: {path[-1]}")
+        return load_documents("\n" * (self._begin + line) + text, self.file)
+
     def part(self, data: Any, path: KeyPath, title: str) -> Document:
         """Wrap the ``data`` at ``path`` as a document, named ``title`` in messages."""
         return _Part(data, self, path, title)

@@ -116,6 +116,13 @@ class YamlPlaces:
         node, _, exact = self._find(path)
         return node.value if exact and isinstance(node, yaml.ScalarNode) else None
 
+    def block_line(self, path: Sequence[str | int]) -> int | None:
+        """Return the zero-based line on which the text at ``path`` begins, if it is a literal block."""
+        node, _, exact = self._find(path)
+        if exact and isinstance(node, yaml.ScalarNode) and node.style == "|":
+            return node.start_mark.line + 1
+        return None
+
     def _find(self, path: Sequence[str | int]) -> tuple[yaml.Node, int, bool]:
         """Return the node at ``path`` or its nearest parent, its line, and whether it is the node itself."""
         node = self._roots()[self._number]

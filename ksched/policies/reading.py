@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from ksched.common.files import scratch_folder
 from ksched.documents import Document, read_documents, read_text, validated
 from ksched.errors import InputError, PluginWarning
+from ksched.framework.configure.configuration import has_configuration
 from ksched.framework.configure.registry import SCORING_STRATEGIES, registered
 from ksched.policies.fragment import PolicyFragment
 from ksched.policies.names import DEFAULT, is_profile_file, names_in_profile, plugins_of
@@ -105,6 +106,8 @@ def _follow_file(policy: Policy) -> Policy | None:
         return None
     document = _sole_mapping(path)
     if document is None or not document.data.keys() & _FRAGMENT_KEYS or document.data.keys() & {"kind", "profiles"}:
+        return None
+    if document.data.keys() - _FRAGMENT_KEYS and has_configuration(document):  # a chart's values may have 'args'
         return None
     inner = validated(PolicyFragment, document)
     keys = {key: getattr(outer, key) for key in outer.model_fields_set - {"profile"}}

@@ -17,7 +17,7 @@ from pydantic.alias_generators import to_snake
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import CamelOptions
 from ksched.common.times import parse_go_duration
-from ksched.documents import Document, described, load_documents, read_documents, validated
+from ksched.documents import Document, KeyPath, described, read_documents, validated
 from ksched.errors import InputError
 from ksched.framework.configure.other_tools import refuse_foreign_file
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
@@ -25,6 +25,10 @@ from ksched.objects.wellknown import DEFAULT_SCHEDULER
 API_VERSION = "kubescheduler.config.k8s.io/v1"
 KIND = "KubeSchedulerConfiguration"
 _MIN_QPS = 0.01
+_REFERENCE_KEYS = {"kind", "group", "version", "name", "namespace"}
+"""The keys of a mapping that only refers to a configuration, such as the target of a patch."""
+_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+"""An annotation with an earlier copy of its own object."""
 _DECLARES_KIND = re.compile(rf"""^[^#\n]*\bkind["']?\s*:\s*["']?{KIND}""", re.MULTILINE)
 
 
@@ -266,11 +270,17 @@ def parse(document: Document) -> ConfigurationSpec:
     return spec
 
 
+def has_configuration(document: Document) -> bool:
+    """Return whether a document is a configuration with its ``kind``, or has one nested in it, even a malformed one."""
+    malformed: list[InputError] = []
+    return any(_configurations(document, document.data, (), malformed)) or bool(malformed)
+
+
 def read(path: Path) -> Document:
-    """Return the one configuration of a file, which may be in a ConfigMap and among other manifests."""
+    """Return the one configuration of a file, which may be nested in another document, as a mapping or as text."""
     documents = read_documents(path, "scheduler configuration")
     malformed: list[InputError] = []
-    found = [(document, one) for document in documents for one in _configurations(document, malformed)]
+    found = [one for document in documents for one in _configurations(document, document.data, (), malformed)]
     if len(found) > 1:
         listed = "; ".join(_summary(*pair) for pair in found)
         raise InputError(
@@ -294,33 +304,32 @@ def read(path: Path) -> Document:
 
 
 def _configurations(
-    document: Document, malformed: list[InputError], at: tuple[str | int, ...] = ()
-) -> Iterator[Document]:
-    """Yield the configurations in the manifest at ``at``. Errors of a ConfigMap's entries go to ``malformed``."""
-    data = document.data
-    for step in at:
-        data = data[step]
+    document: Document, data: Any, at: KeyPath, malformed: list[InputError]
+) -> Iterator[tuple[str, Document]]:
+    """Yield the configurations in the ``data`` at ``at``, with their places. Errors of texts go to ``malformed``."""
     match data:
-        case {"kind": kind} if kind == KIND:
-            yield document.part(data, at, "") if at else document
-        case {"kind": "List" | "ConfigMapList", "items": list(items)}:
-            for index in range(len(items)):
-                yield from _configurations(document, malformed, (*at, "items", index))
-        case {"kind": "ConfigMap", "data": dict(entries)}:
-            for name, text in entries.items():
-                if isinstance(text, str) and _DECLARES_KIND.search(text):
-                    try:
-                        inner = load_documents(text, f"{document.file}: {name}")
-                    except InputError as error:  # the entry may be a script that only mentions a configuration
-                        malformed.append(error)
-                    else:
-                        yield from (one for each in inner for one in _configurations(each, malformed))
+        case {"kind": kind} if kind == KIND and not at:
+            yield document.where(), document
+        case {"kind": kind} if kind == KIND and not data.keys() <= _REFERENCE_KEYS:
+            yield document.where(at), document.part(data, at, "")
+        case dict() | list():
+            for step, value in data.items() if isinstance(data, dict) else enumerate(data):
+                if step != _LAST_APPLIED:
+                    yield from _configurations(document, value, (*at, step), malformed)
+        case str() if at and _DECLARES_KIND.search(data):
+            try:
+                embedded = document.embedded(at)
+            except InputError as error:  # the text may be a script that only mentions a configuration
+                malformed.append(error)
+                return
+            for inner in embedded:
+                for _, configuration in _configurations(inner, inner.data, (), malformed):
+                    yield f"{document.place(at)}: {at[-1]}", configuration
 
 
-def _summary(manifest: Document, document: Document) -> str:
-    """Describe a configuration by the place of its manifest, its key in a ConfigMap and its scheduler names."""
+def _summary(where: str, document: Document) -> str:
+    """Describe a configuration by its place and its scheduler names."""
     profiles = document.data.get("profiles")
     listed = [profile for profile in profiles if isinstance(profile, dict)] if isinstance(profiles, list) else []
     names = [str(profile.get("schedulerName", DEFAULT_SCHEDULER)) for profile in listed or [{}]]
-    key = (document.file or "").removeprefix(manifest.file or "")
-    return f"{manifest.place()}{key} ({', '.join(names)})"
+    return f"{where} ({', '.join(names)})"
