@@ -14,7 +14,6 @@ from ksched.runs.builder import AssembledCluster
 from ksched.runs.jobs.interruptions import EVICTION, NODE_LEFT, SCALE_DOWN, Interruption
 from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
 from ksched.sim.kernel import SECOND
-from ksched.traces.kubernetes.recorded import bare_workloads
 from ksched.traces.nodes import NodeChange
 from ksched.traces.pools import is_cordoned
 from ksched.traces.schema import Departure
@@ -41,7 +40,6 @@ class NodeChanges:
         self._ledger = ledger
         self._changes = iter(changes)
         self._gone: set[str] = set()
-        self._trace = cluster.setup.trace()
         self._drains: dict[str, _Drain] = {}
         self._evicting: dict[str, Interruption] = {}
         """By uid, the pods whose eviction was requested a short while ago."""
@@ -136,8 +134,7 @@ class NodeChanges:
         is_job = attempt.pod.spec.restart_policy != "Always"
         if is_job and departure is Departure.SCALE_DOWN:
             return True
-        is_bare = attempt.replica is not None and attempt.replica.arrival.workload_id in bare_workloads(self._trace)
-        return outlasts_scale_down(attempt.pod, is_job=is_job, has_controller=not is_bare)
+        return outlasts_scale_down(attempt.pod, is_job=is_job)
 
     def _workload_on(self, node: str) -> list[Attempt]:
         returned = self._drains[node].returned

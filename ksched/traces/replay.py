@@ -15,9 +15,10 @@ from ksched.common import limits
 from ksched.common.randomness import spawned_generator
 from ksched.errors import InputError
 from ksched.objects import Deployment, Job, KubeObject, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplateSpec
+from ksched.objects.protection import WAS_BARE
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 from ksched.traces.dependencies import dependencies
-from ksched.traces.kubernetes.recorded import Origin, as_recorded, is_cluster, origins_of
+from ksched.traces.kubernetes.recorded import Origin, as_recorded, bare_workloads, is_cluster, origins_of
 from ksched.traces.load import RESOURCES, capacities, requests
 from ksched.traces.nodes import cluster_nodes, there_at_start
 from ksched.traces.pod_metadata import PodMetadata, label_text
@@ -492,6 +493,7 @@ class _Submissions:
         run = us_to_ns(np.where(censored, seen, run_us), where)[rows]
         end, has_end = us_to_ns(column(pods, "t_end") - origin, where)[rows], valid(pods, "t_end")[rows]
         submit = us_to_ns(work.submit - origin, where)[rows]
+        self._bare_workloads = bare_workloads(trace)
         self.dependencies = dependencies(trace)
         late = np.flatnonzero(has_end & (end < submit))
         if len(late):
@@ -547,6 +549,8 @@ class _Submissions:
             size = stop - start
             run = _ENDLESS * size if not completes else (lasts,) if size == 1 else tuple(self._run[start:stop].tolist())
             delete = None if completes or lasts < 0 else time + lasts
+            if origin is not None and number in self._bare_workloads:
+                origin = origin._replace(annotations=origin.annotations | {WAS_BARE: "true"})
             if origin is not None and not pods.is_bare:
                 pods = _as_recorded(name, pods, origin)
             is_row = rows and (origin is None if pods.is_bare else not is_service)

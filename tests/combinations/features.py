@@ -813,6 +813,11 @@ def _deschedule(s, rng, strategies, least_replicas):
     s.may_thrash = True
 
 
+@feature(0.6, needs="on_preemption")
+def one_rule_for_moves(s, rng):
+    s.configure(autoscaling={"on_eviction": s.cluster["on_preemption"]})
+
+
 # Faults
 
 

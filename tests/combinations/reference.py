@@ -149,7 +149,8 @@ def _is_suspended(run: Observed, job: Job, pod: dict) -> bool:
 
 def _is_fatal(scenario: Scenario, pod: dict) -> bool:
     """Tell whether a pod was stopped in a way after which nothing replaces it."""
-    preempted = pod["outcome"] == "preempted" and not scenario.has("checkpoints", "on_preemption")
+    returns = scenario.has("checkpoints", "on_preemption", "recorded_autoscaler")
+    preempted = pod["outcome"] == "preempted" and not returns
     out_of_memory = pod["reason"] in ("Evicted", "OOMKilled") and scenario.has("memory_pressure")
     return scenario.has("bare_pods") and (preempted or out_of_memory)
 

@@ -81,6 +81,8 @@ class ControllerManager:
 
         Without ``workloads``, the api-server will have neither pods nor their owners, so only nodes get controllers.
         """
+        self.moved_pods: set[str] = set()
+        """The uids of interrupted pods that their Jobs replace without a back-off, as after a suspension."""
         if not config.enabled:
             return
         context = Context(kernel, clock, api.client("kube-controller-manager"), config)
@@ -108,7 +110,7 @@ class ControllerManager:
 
         self.deployment = DeploymentController(context)
         self.replicaset = ReplicaSetController(context)
-        self.job = JobController(context)
+        self.job = JobController(context, self.moved_pods)
         self.ttl_after_finished = TTLAfterFinishedController(context)
         self.ephemeral_volume = EphemeralVolumeController(context)
         self.resource_claim = ResourceClaimController(context)

@@ -18,13 +18,7 @@ from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
-from ksched.features.autoscaling.recorded import (
-    protecting_bare_pods,
-    recorded_groups,
-    releasing_bare_pods,
-    starting_on,
-    without_nodes,
-)
+from ksched.features.autoscaling.recorded import recorded_groups, resubmitting_bare_pods, starting_on, without_nodes
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.strategy_args import StrategyArgs
@@ -203,9 +197,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         elif self._replaced:
             source = without_nodes(source, self._replaced)
         if source.replay is not None and self.options.scaler is not None:
-            replay = protecting_bare_pods(source.replay, self.setup.trace())
-            if self._resumes and self.setup.replay and self.setup.replay["expand"] == "pods":
-                replay = releasing_bare_pods(replay)
+            replay = resubmitting_bare_pods(source.replay) if self._replaces_bare_pods else source.replay
             source = source._replace(replay=starting_on(replay, self._successors))
         if self.options.groups:
             source = source._replace(autoscaler=None)
@@ -218,6 +210,13 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         if self._resumes:
             self._ledger.on_interrupted.append(self._keep_work)
 
+    @property
+    def _replaces_bare_pods(self) -> bool:
+        """Whether ``expand: pods`` only saves the Job objects. Otherwise an experiment may be about bare pods."""
+        if self.setup.replay is None or self.setup.replay["expand"] != "pods":
+            return False
+        return self.options.recorded or self._resumes or self.options.shares_rule(self.setup.options.on_preemption)
+
     @cached_property
     def _resumes(self) -> bool:
         if self.options.on_eviction is None:
@@ -225,7 +224,7 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         return self.options.on_eviction == "resume"
 
     def _keep_work(self, replica: Replica, attempt: Attempt, cause: interruptions.Interruption) -> None:
-        if cause in (interruptions.SCALE_DOWN, interruptions.DESCHEDULING):
+        if cause in interruptions.MOVES:
             overheads = self.setup.options.job_overheads
             self._ledger.suspend([attempt.uid], 0 if overheads is None else overheads.migrate)
 

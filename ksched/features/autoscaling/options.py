@@ -132,7 +132,8 @@ class AutoscalingOptions(Options):
     on_eviction: Literal["restart", "resume"] | None = Field(
         None,
         description="whether a job that an autoscaler or the descheduler evicts starts again, or keeps its work and so "
-        "its end time; default: `resume` for the public traces of virtual machines, otherwise `restart`",
+        "its end time; default: `resume` for the public traces of virtual machines, otherwise `restart`. If it "
+        "equals `on_preemption`, an eviction costs exactly what a job policy's move does",
     )
 
     @model_serializer(mode="wrap")
@@ -150,6 +151,10 @@ class AutoscalingOptions(Options):
         if self.trace_nodes is not None:
             return self.trace_nodes
         return self.recorded or not self.groups
+
+    def shares_rule(self, on_preemption: str | None) -> bool:
+        """Return whether one rule is set for evictions and preemptions, so that every move costs the same."""
+        return on_preemption is not None and self.on_eviction == on_preemption
 
     def located(self, folder: Path) -> AutoscalingOptions:
         """Return these options with the descheduler's policy file, relative to ``folder``, read in."""

@@ -12,12 +12,11 @@ from ksched.features.autoscaling.cluster_autoscaler.options import GPU_POD_BUFFE
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, GroupOverrides, NodeGroup
 from ksched.objects import CSINode, Node
-from ksched.objects.protection import SAFE_TO_EVICT
+from ksched.objects.protection import RESUBMITTED, WAS_BARE
 from ksched.runs.source import Source
 from ksched.sim.delays import Constant
 from ksched.sim.kernel import SECOND
 from ksched.traces import Trace
-from ksched.traces.kubernetes.recorded import bare_workloads
 from ksched.traces.nodes import cluster_nodes, node_names
 from ksched.traces.pod_templates import with_pods
 from ksched.traces.replay import Arrival, Replay
@@ -134,21 +133,15 @@ def starting_on(replay: Replay, successors: Mapping[str, str]) -> Replay:
     return replay.changed(changed)
 
 
-def protecting_bare_pods(replay: Replay, trace: Trace) -> Replay:
-    """Keep cluster-autoscaler from evicting pods that had no controller, and that a replay runs through a Job."""
-    bare = bare_workloads(trace)
-    if not bare:
-        return replay
-    return replay.changed(lambda arrival: _safe_to_evict(arrival, "false") if arrival.workload_id in bare else arrival)
+def resubmitting_bare_pods(replay: Replay) -> Replay:
+    """Mark the pods that are bare only in the replay, so that they neither keep a node nor are lost to a preemption."""
 
+    def marked(pod: Any) -> dict[str, Any]:
+        if WAS_BARE in pod.metadata.annotations:
+            return {}
+        return {"metadata": pod.metadata.replaced(annotations={RESUBMITTED: "true"} | pod.metadata.annotations)}
 
-def releasing_bare_pods(replay: Replay) -> Replay:
-    """Let cluster-autoscaler evict pods that are bare only in the replay, which submits them again."""
-    return replay.changed(lambda arrival: _safe_to_evict(arrival, "true"))
+    def changed(arrival: Arrival) -> Arrival:
+        return arrival.with_objects(tuple(with_pods(obj, marked) for obj in arrival.objects))
 
-
-def _safe_to_evict(arrival: Arrival, value: str) -> Arrival:
-    def annotated(pod: Any) -> dict[str, Any]:
-        return {"metadata": pod.metadata.replaced(annotations={SAFE_TO_EVICT: value} | pod.metadata.annotations)}
-
-    return arrival.with_objects(tuple(with_pods(obj, annotated) for obj in arrival.objects))
+    return replay.changed(changed)

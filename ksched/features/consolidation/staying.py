@@ -31,13 +31,7 @@ from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.objects.daemons import DaemonNodes
 from ksched.objects.machinery.selectors import node_selector_matches
-from ksched.objects.protection import (
-    DO_NOT_DISRUPT,
-    SAFE_TO_EVICT,
-    blocking_volumes,
-    is_replicated,
-    protecting_annotation,
-)
+from ksched.objects.protection import DO_NOT_DISRUPT, Protection, blocking_volumes, protecting_annotation, protections
 from ksched.objects.resources import PODS
 from ksched.traces.kubernetes import vendor_labels
 from ksched.traces.kubernetes.machines import is_virtual
@@ -54,6 +48,7 @@ from ksched.traces.pools import is_cordoned, lasting_taints, pool_label
 from ksched.traces.trace import Trace
 
 _WIDE_DOMAINS = ("/zone", "/region")
+_HONOURED = (Protection.ANNOTATED, Protection.NO_CONTROLLER, Protection.CUSTOM_CONTROLLER, Protection.LOCAL_DATA)
 _MANY_NODES = frozenset(["ReadWriteMany", "ReadOnlyMany"])
 
 
@@ -255,7 +250,7 @@ class StayRules:
             taints = lasting_taints(node)
             used = Counter(self._daemon_requests[name])
             for pod in pods:
-                yield from ((name, reason) for reason in _protections(pod))
+                yield from ((name, _protected(pod, protection)) for protection in protections(pod, _HONOURED))
                 if not pod.spec.selects(node):
                     yield name, _unexplained(pod, "does not select this node")
                 if taint := find_untolerated(taints, pod.spec.tolerations, (NO_SCHEDULE, NO_EXECUTE)):
@@ -285,17 +280,15 @@ def _claim_keys(pod: Pod) -> set[str]:
     return {f"{pod.namespace}/{source.claim_name}" for source in sources}
 
 
-def _protections(pod: Pod) -> Iterator[Reason]:
-    if annotation := protecting_annotation(pod):
-        yield Reason(PROTECTED, f"the annotation {annotation} of pod {pod.key}", pod.key)
-    if pod.metadata.annotations.get(SAFE_TO_EVICT) == "true":
-        return
-    if not is_replicated(pod):
-        owner = pod.metadata.controller
-        cause = "which has no controller" if owner is None else f"which its {owner.kind} may not replace"
-        yield Reason(UNMANAGED, f"pod {pod.key}, {cause}", pod.key)
-    if volumes := blocking_volumes(pod):
-        yield Reason(SCRATCH_DATA, f"the emptyDir or hostPath volume {volumes[0]} of pod {pod.key}", pod.key)
+def _protected(pod: Pod, protection: Protection) -> Reason:
+    if protection is Protection.ANNOTATED:
+        return Reason(PROTECTED, f"the annotation {protecting_annotation(pod)} of pod {pod.key}", pod.key)
+    if protection is Protection.LOCAL_DATA:
+        volume = blocking_volumes(pod)[0]
+        return Reason(SCRATCH_DATA, f"the emptyDir or hostPath volume {volume} of pod {pod.key}", pod.key)
+    owner = pod.metadata.controller
+    cause = "which has no controller" if owner is None else f"which its {owner.kind} may not replace"
+    return Reason(UNMANAGED, f"pod {pod.key}, {cause}", pod.key)
 
 
 def _unexplained(pod: Pod, rejection: str) -> Reason:

@@ -1,4 +1,7 @@
-"""Apply ``on_preemption`` to every preempted pod, whichever plugin chose it."""
+"""Apply ``on_preemption`` to every preempted pod, whichever plugin chose it.
+
+If ``autoscaling.on_eviction`` is the same, it also applies to the pods that an autoscaler or the descheduler evicts.
+"""
 
 from __future__ import annotations
 
@@ -38,20 +41,28 @@ class PreemptionFeature(Feature[Rule | None]):
             return  # pods do no work in a replay without times
         self._ledger, self._kernel = recorder.ledger, cluster.kernel
         overheads = self.setup.options.job_overheads
-        self._overhead: int = 0 if overheads is None else overheads.suspend
-        self._preempted_at = -1
-        self._preempted_gangs: set[Gang | None] = set()
+        self._overheads = {interruptions.PREEMPTION: 0 if overheads is None else overheads.suspend}
+        """The overhead of resuming after each interruption that the rule covers."""
+        if self.setup.options.autoscaling.shares_rule(self.options):
+            self._overheads |= dict.fromkeys(interruptions.MOVES, 0 if overheads is None else overheads.migrate)
+        self._moved_pods = cluster.controllers.moved_pods
+        self._stopped_at = -1
+        self._stopped_gangs: dict[Gang | None, interruptions.Interruption] = {}
         self._ledger.on_interrupted.append(self._interrupted)
 
     def _interrupted(self, replica: Replica, attempt: Attempt, cause: interruptions.Interruption) -> None:
-        if self._preempted_at != self._kernel.now:
-            self._preempted_at, self._preempted_gangs = self._kernel.now, set()
-        if cause is interruptions.PREEMPTION:
-            self._preempted_gangs.add(replica.gang)
-        elif cause is not interruptions.GANG_RESTART or replica.gang not in self._preempted_gangs:
-            return  # the rest of a gang is stopped at the instant of the preemption, and shares its rule
+        if self._stopped_at != self._kernel.now:
+            self._stopped_at = self._kernel.now
+            self._stopped_gangs.clear()
+        if cause is interruptions.GANG_RESTART:  # the rest of a gang is stopped at once, and shares its member's rule
+            cause = self._stopped_gangs.get(replica.gang, cause)
+        if cause not in self._overheads:
+            return
+        self._stopped_gangs[replica.gang] = cause
+        if cause in interruptions.MOVES:
+            self._moved_pods.add(attempt.uid)
         if self.options == "resume" and not attempt.is_suspended:  # a job policy has set the overhead of its action
-            self._ledger.suspend([attempt.uid], self._overhead)
+            self._ledger.suspend([attempt.uid], self._overheads[cause])
         attempt.is_suspended = True
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from typing import NamedTuple
 
 import numpy as np
 
@@ -12,34 +14,52 @@ from ksched.framework.jobs.plan_state import Change, PlanState
 from ksched.framework.jobs.store import Job, unplaced
 from ksched.framework.preempt.budgets import budgets_of
 from ksched.objects import PodDisruptionBudget
-from ksched.objects.daemons import belongs_to_node
-from ksched.objects.protection import SAFE_TO_EVICT, blocking_volumes, protecting_annotation
+from ksched.objects.protection import Protection, protections
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray
 
+_HONOURED = (Protection.OF_NODE, Protection.ANNOTATED, Protection.HAD_NO_CONTROLLER, Protection.LOCAL_DATA)
+_UNLESS_RESUBMITTED = (Protection.NO_OWNER, Protection.NO_CONTROLLER)
 
-def move_jobs(plan: PlanState, rows: Sequence[int], among: BoolArray) -> bool:
-    """Plan to migrate jobs to some of the nodes ``among``, and return whether all of them can go."""
-    jobs = [plan.jobs.record(row) for row in rows]
-    if any(row in plan.changes for row in rows):  # its pods are not where the node table has them
-        return False
-    if not all(_is_settled(job) and _may_evict(plan, job) for job in jobs):
-        return False
-    if not _within_budgets(plan, jobs):
-        return False
+
+class Obstacle(StrEnum):
+    """What keeps a job from moving, other than the protection of a pod."""
+
+    UNSETTLED = "does not run in full, or a plan is already changing it"
+    BUDGET = "would exceed a disruption budget"
+    NO_NODE = "fits on none of the nodes"
+
+
+class Refusal(NamedTuple):
+    """Why jobs cannot move, and a pod of the first one that cannot."""
+
+    reason: Protection | Obstacle
+    pod: PodView
+
+
+def move_jobs(plan: PlanState, rows: Sequence[int], among: BoolArray) -> Refusal | None:
+    """Plan to migrate jobs to some of the nodes ``among``, or change nothing and return why one cannot go."""
+    jobs = {row: plan.jobs.record(row) for row in rows}
+    for row, job in jobs.items():
+        if row in plan.changes or not _is_settled(job):  # its pods are not where the node table has them
+            return Refusal(Obstacle.UNSETTLED, job.template)
+    pods = [pod for job in jobs.values() for pod in job.pods.values()]
+    if refusal := _protected_pod(plan, pods) or _exceeded_budget(plan, pods):
+        return refusal
     # Most attempts fail for lack of capacity, which is much cheaper to test than the filters.
-    if any(len(job.nodes) == 1 and not plan.room(row)[among].any() for row, job in zip(rows, jobs, strict=True)):
-        return False
+    for row, job in jobs.items():
+        if len(job.nodes) == 1 and not plan.room(row)[among].any():
+            return Refusal(Obstacle.NO_NODE, job.template)
     destinations = _destinations(plan, rows, among)
-    if destinations is None:
-        return False
+    if isinstance(destinations, Refusal):
+        return destinations
 
     for row, nodes in destinations.items():
         counts = np.bincount(nodes, minlength=len(among))
         if fit_job(plan, row, len(nodes), counts) is not None:
             _undo(plan, list(destinations))
-            return False
-    return True
+            return Refusal(Obstacle.NO_NODE, jobs[row].template)
+    return None
 
 
 def _is_settled(job: Job) -> bool:
@@ -47,31 +67,26 @@ def _is_settled(job: Job) -> bool:
     return bool(job.nodes) and job.start is None and not job.queued and len(job.nodes) == len(job.pods)
 
 
-def _may_evict(plan: PlanState, job: Job) -> bool:
-    """Apply the rules by which autoscalers leave a pod alone."""
-    for view in job.pods.values():
-        pod = view.pod
-        if belongs_to_node(pod) or protecting_annotation(pod):
-            return False
-        if pod.metadata.controller is None and not plan.planner.resubmits(plan.policy):  # it would be lost
-            return False
-        if blocking_volumes(pod) and pod.metadata.annotations.get(SAFE_TO_EVICT) != "true":
-            return False
-    return True
+def _protected_pod(plan: PlanState, pods: Iterable[PodView]) -> Refusal | None:
+    honoured = _HONOURED if plan.planner.resubmits(plan.policy) else _HONOURED + _UNLESS_RESUBMITTED
+    for pod in pods:
+        if reasons := protections(pod.pod, honoured):
+            return Refusal(reasons[0], pod)
+    return None
 
 
-def _within_budgets(plan: PlanState, jobs: Iterable[Job]) -> bool:
-    """Return whether the disruption budgets allow stopping these jobs, besides those that the plan stops already."""
+def _exceeded_budget(plan: PlanState, pods: Iterable[PodView]) -> Refusal | None:
+    """Find a pod that its disruption budget does not allow to stop, besides those that the plan stops already."""
     objects = plan.planner.objects
     if PodDisruptionBudget not in objects.kinds_seen:
-        return True
+        return None
     taken = Counter(budget.key for pod in _stopped_pods(plan) for budget in budgets_of(objects, pod.pod))
-    for pod in (pod for job in jobs for pod in job.pods.values()):
+    for pod in pods:
         for budget in budgets_of(objects, pod.pod):
             taken[budget.key] += 1
             if taken[budget.key] > (budget.status.disruptions_allowed or 0):
-                return False
-    return True
+                return Refusal(Obstacle.BUDGET, pod)
+    return None
 
 
 def _stopped_pods(plan: PlanState) -> list[PodView]:
@@ -79,8 +94,8 @@ def _stopped_pods(plan: PlanState) -> list[PodView]:
     return [job.pods[uid] for job in stopped for uid in job.nodes]
 
 
-def _destinations(plan: PlanState, rows: Sequence[int], among: BoolArray) -> dict[int, list[int]] | None:
-    """Let the profile's filters and scores choose a node for each pod, in a copy of the cluster; None if one fails."""
+def _destinations(plan: PlanState, rows: Sequence[int], among: BoolArray) -> dict[int, list[int]] | Refusal:
+    """Let the profile's filters and scores choose a node for each pod, in a copy of the cluster."""
     planner = plan.planner
     table = plan.capacity.table
     # Large pods go first, as in first-fit decreasing.
@@ -99,7 +114,7 @@ def _destinations(plan: PlanState, rows: Sequence[int], among: BoolArray) -> dic
             for pod in map(unplaced, plan.jobs.record(row).pods.values()):
                 node = planner.best_node(pod, candidates)
                 if node is None:
-                    return None
+                    return Refusal(Obstacle.NO_NODE, pod)
                 table.add_pod(pod, table.node_names[node])
                 destinations[row].append(node)
     return destinations

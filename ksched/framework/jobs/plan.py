@@ -125,7 +125,7 @@ class JobPlan(PlanState):
         if not self.planner.confines_pods:
             problem = f"plugin {self.policy.name}: an admission policy moves jobs without saying that it chooses nodes"
             raise PluginError(problem, hint="add restricts_nodes = True to its class")
-        return move_jobs(self, list(dict.fromkeys(self._rows(rows).tolist())), allowed)
+        return move_jobs(self, list(dict.fromkeys(self._rows(rows).tolist())), allowed) is None
 
     def suspend(self, rows: npt.ArrayLike, reason: str = "", *, preemptor: int | None = None) -> None:
         """Stop jobs and free their capacity. One that the plan starts again in the same place is not disturbed.

@@ -151,6 +151,8 @@ class JobStore:
         self.by_key: dict[Hashable, Job] = {}
         self.states = JobStates()
         self.next_id = 0
+        self.daemon_ids: list[int] = []
+        """The ids that pods of DaemonSets and static pods have had, ascending."""
         self._blank_is_zero = False
         """Whether "" has the code 0 in every text column, so that a new row is right for a job without labels."""
 
@@ -238,6 +240,8 @@ class JobStore:
         annotations = pod.plain_annotations
         job = self.by_key[key] = Job(key, row, pod)
         self.next_id += 1
+        if row.is_daemon:
+            self.daemon_ids.append(row.id)
         self.priorities.add(row.priority)
         if self.can_grow and SCALING in annotations:
             job.curve = ScalingCurve.of(annotations)

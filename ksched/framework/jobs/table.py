@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any
@@ -93,6 +94,11 @@ class JobTable:
             return np.array(names, dtype=np.str_)[codes]
         values: FloatArray = read(name) + read(f"{name}_rate") * ((self._now - read("since")) / SECOND)
         return values
+
+    def count_submitted(self) -> int:
+        """Count the jobs up to the last row, even ended ones, but no daemons. It is not part of the plugin contract."""
+        last: int = self.id.item(-1)
+        return last + 1 - bisect_right(self._store.daemon_ids, last)
 
     def record(self, row: Any) -> Job:
         """Return the scheduler's own record of a job, which is not part of the plugin contract."""

@@ -6,7 +6,7 @@ See docs/background/statistics.md. Results of every release are checked, as far 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -17,16 +17,20 @@ from ksched.accounting import states
 from ksched.accounting.rule_names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
+from ksched.units import SECOND
 
 Floats = npt.NDArray[np.float64]
 
 KEY = "on_preemption"
 DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
 """The note of a comparison that this makes incomparable."""
+EVICTION_KEY = "on_eviction"
+DIFFERENT_MOVES = f"were charged differently for moves: set autoscaling.{EVICTION_KEY} and {KEY} to the same value"
 HANDOVER = "handoverSeconds"
 """An argument of the plugin Kueue. It models a delay of the cluster, so no policy may gain by its own value."""
 DIFFERENT_HANDOVERS = f"ran under different rules: give them the same {HANDOVER}"
 BROKE_A_RULE = "broke a rule"
+_STOPS = ("suspend", "migrate", "resize")
 _SELECTORS = ("kind", "queue", "labels")
 _GRACE_US = 60e6
 """The time that a cluster gets to bind or stop the rest of a gang. It is Coscheduling's default timeout."""
@@ -65,6 +69,33 @@ class Quotas(NamedTuple):
     jobs: pd.DataFrame
 
 
+class Moves(NamedTuple):
+    """What became of moved jobs: ``resume`` if all kept their work, ``restart`` if some lost work, else empty.
+
+    Attributes:
+        settings: The keys that price a move. Runs that differ in them were meant to.
+        planned: The fate of those that a job policy moved.
+        evicted: The fate of those that an autoscaler or the descheduler evicted.
+    """
+
+    settings: str = ""
+    planned: str = ""
+    evicted: str = ""
+
+    @property
+    def fates(self) -> frozenset[str]:
+        """The fates that occurred."""
+        return frozenset({self.planned, self.evicted} - {""})
+
+    def merged(self, other: Moves) -> Moves:
+        """Add the moves of another replicate."""
+        return Moves(other.settings, _worse(self.planned, other.planned), _worse(self.evicted, other.evicted))
+
+
+def _worse(a: str, b: str) -> str:
+    return "restart" if "restart" in (a, b) else a or b
+
+
 class Rules(NamedTuple):
     """The rules under which a policy ran.
 
@@ -74,6 +105,7 @@ class Rules(NamedTuple):
         splits_gpu_shares: Whether a share of a GPU could be spread over devices; None if no pod asked for one.
         handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
         violations: The rules that it broke, except those that the experiment studies.
+        moves: What became of moved jobs. Empty if the experiment has one rule for all moves.
     """
 
     settings: str = ""
@@ -81,6 +113,7 @@ class Rules(NamedTuple):
     splits_gpu_shares: bool | None = None
     handover_s: float | None = None
     violations: tuple[Violation, ...] = ()
+    moves: Moves = Moves()
 
 
 def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
@@ -90,7 +123,7 @@ def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
     is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
     victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
     settings = json.dumps([overheads, checkpoints], sort_keys=True)
-    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run), _violations(run, quotas))
+    return Rules(settings, victims, _splits_gpu_shares(run), _handover_s(run), _violations(run, quotas), _moves(run))
 
 
 def combined(runs: Iterable[Rules]) -> Rules:
@@ -104,6 +137,7 @@ def combined(runs: Iterable[Rules]) -> Rules:
             splits,
             rules.handover_s,
             merged.violations + rules.violations,
+            merged.moves.merged(rules.moves),
         )
     return merged
 
@@ -113,10 +147,19 @@ def preempt_differently(a: Rules, b: Rules) -> bool:
     return a.settings == b.settings and bool(a.victims and b.victims) and a.victims != b.victims
 
 
+def move_differently(a: Rules, b: Rules) -> bool:
+    """Test whether the jobs that one side's policy moved fared differently from those evicted on the other side."""
+    if a.moves.settings != b.moves.settings or a.moves.fates == b.moves.fates:
+        return False
+    return {"resume", "restart"} in ({a.moves.planned, b.moves.evicted}, {b.moves.planned, a.moves.evicted})
+
+
 def difference_in_rules(a: Rules, b: Rules) -> str:
     """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
     if preempt_differently(a, b):
         return DIFFERENT_RULES
+    if move_differently(a, b):
+        return DIFFERENT_MOVES
     if None not in (a.handover_s, b.handover_s) and a.handover_s != b.handover_s:
         return DIFFERENT_HANDOVERS
     return ""
@@ -141,16 +184,46 @@ def _victims(run: RunTables, *, has_overheads: bool) -> frozenset[str]:
     pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
     useful, wasted = (pods[name].to_numpy(dtype=np.float64, na_value=0) > 0 for name in ("useful_s", "wasted_s"))
     # Overheads are wasted work too, but with them every job that a job policy stops resumes.
-    resumed = _stopped_by_job_policy(run, pods) & (useful | wasted if has_overheads else useful & ~wasted)
+    resumed = _stopped_by_job_policy(run, pods, _STOPS) & (useful | wasted if has_overheads else useful & ~wasted)
     return frozenset(rule for rule, some in (("resume", resumed), ("restart", wasted & ~resumed)) if some.any())
 
 
-def _stopped_by_job_policy(run: RunTables, pods: pd.DataFrame) -> Any:
-    """Mark the pods whose job a job policy stopped while they had a node."""
+def _moves(run: RunTables) -> Moves:
+    cluster = run.run.config.get("cluster") or {}
+    autoscaling = cluster.get("autoscaling") or {}
+    rule = cluster.get(KEY)
+    if not run.run.pending_time_meaningful or (rule is not None and rule == autoscaling.get(EVICTION_KEY)):
+        return Moves()
+    overheads = cluster.get("job_overheads") or {}
+    checkpoints = (cluster.get("faults") or {}).get("checkpoints") or ()
+    settings = json.dumps([rule, overheads, checkpoints], sort_keys=True)
+    pods = run.pods[run.pods["outcome"].isin(["preempted", "evicted"])]
+    if not len(pods):
+        return Moves(settings)
+    # A service has no work to lose.
+    pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
+    overhead_s = max([0, *overheads.values(), *(entry.get("restart", 0) for entry in checkpoints)]) / SECOND
+    preempted = pods[pods["outcome"] == "preempted"]
+    planned = _fate(preempted[_stopped_by_job_policy(run, preempted, ["migrate"])], overhead_s)
+    if not any(map(autoscaling.get, ("scaler", "recorded", "descheduler"))):  # a recorded scale-down is input
+        return Moves(settings, planned)
+    evicted = pods[pods["reason"].isin([states.NODE_SCALE_DOWN, states.DESCHEDULED])]
+    return Moves(settings, planned, _fate(evicted, overhead_s))
+
+
+def _fate(pods: pd.DataFrame, overhead_s: float) -> str:
+    """Say whether interrupted pods lost work. An attempt that keeps it wastes at most the overhead of its start."""
+    if (pods["wasted_s"] > overhead_s).any():
+        return "restart"
+    return "resume" if (pods["useful_s"] > 0).any() else ""
+
+
+def _stopped_by_job_policy(run: RunTables, pods: pd.DataFrame, actions: Sequence[str]) -> Any:
+    """Mark the pods whose job a job policy stopped by one of these actions while they had a node."""
     events = run.optional("job_events")
     if events is None:
         return np.zeros(len(pods), dtype=np.bool_)
-    events = events[events["action"].isin(["suspend", "migrate", "resize"])]
+    events = events[events["action"].isin(actions)]
     stops = pd.DataFrame({"job": events["job"].astype(str), "stop": events["t_us"].astype(np.int64)})
     begins = pods["t_scheduled_us"].to_numpy(dtype=np.int64, na_value=0)
     ends = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)

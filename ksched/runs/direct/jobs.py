@@ -17,7 +17,7 @@ from typing import Any
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.controllers.common.pods import is_terminating
 from ksched.cluster.controllers.config import MAX_PODS_PER_SYNC, MAX_UNCOUNTED, TRACKING_FINALIZER
-from ksched.cluster.controllers.jobs.failures import Failures, is_suspended
+from ksched.cluster.controllers.jobs.failures import Failures, causes_backoff
 from ksched.cluster.priorities import RECONCILE
 from ksched.objects import Job, ObjectMeta, OwnerReference, Pod, PodSpec
 from ksched.objects.apis.batch import job_labels
@@ -150,6 +150,7 @@ class Jobs:
         self._kernel = cluster.kernel
         self._batch_period = cluster.config.controllers.job_sync_batch
         self._config = cluster.config.controllers
+        self._moved_pods = cluster.controllers.moved_pods
         self._names = cluster.api.names
         self._store = store
         self._jobs: dict[str, TraceJob] = {}
@@ -259,7 +260,7 @@ class Jobs:
         for job in sorted(jobs, key=_ORDER) if len(jobs) > 1 else jobs:
             job.is_queued = False
             if job.failed or job.failures is not _NO_FAILURES:
-                times = [time for stored, time in job.failed.items() if not is_suspended(stored.pod)]
+                times = [time for stored, time in job.failed.items() if causes_backoff(stored.pod, self._moved_pods)]
                 job.failures = job.failures.after(job.last_success, times)
             job.last_success = None
             indexes = self._take_vacancies(job, now) if job.vacant else ()

@@ -31,6 +31,8 @@ OUT_OF_MEMORY: Final = Interruption("failed", "OOMKilled", "out_of_memory")
 EVICTION: Final = Interruption("evicted", states.EVICTED, "eviction")
 DESCHEDULING: Final = Interruption("evicted", states.DESCHEDULED, "eviction")
 SCALE_DOWN: Final = Interruption("evicted", states.NODE_SCALE_DOWN, "eviction")
+MOVES: Final = (DESCHEDULING, SCALE_DOWN)
+"""The evictions that ``on_eviction`` applies to."""
 GANG_RESTART: Final = Interruption("evicted", states.GANG_RESTART, "gang_restart")
 DELETION: Final = Interruption("evicted", "Deleted", "deletion")
 """Deleted by a client other than the trace, such as a controller that created too many pods."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ksched.cluster.kubelet.node.admission import is_refusal
 from ksched.cluster.priorities import END, SUBMIT
 from ksched.objects import Pod
+from ksched.objects.protection import RESUBMITTED
 from ksched.objects.wellknown import FINISHED
 from ksched.runs.jobs import interruptions
 from ksched.runs.jobs.interruptions import Interruption, interruption_of
@@ -61,7 +62,7 @@ class Recovery:
         is_owned = attempt.pod.metadata.controller is not None
         if is_owned and type(replica.arrival.objects[0]) is not Pod:
             self.restarts[cause.reason] += 1
-        elif replica.lost_to is None and (is_owned or attempt.is_suspended or self._resubmits(cause)):
+        elif replica.lost_to is None and (is_owned or attempt.is_suspended or self._resubmits(attempt.pod, cause)):
             self.restarts[cause.reason] += 1
             self._terminating[attempt.uid] = (replica, self._backoff(replica) if is_refusal(cause.reason) else 0)
         else:
@@ -74,9 +75,9 @@ class Recovery:
 
     # -- bare pods ------------------------------------------------------------------------------------------
 
-    def _resubmits(self, cause: Interruption) -> bool:
+    def _resubmits(self, pod: Pod, cause: Interruption) -> bool:
         if cause is interruptions.PREEMPTION:
-            return self._resubmit_preempted
+            return self._resubmit_preempted or RESUBMITTED in pod.metadata.annotations
         return self._resubmit_rejected if is_refusal(cause.reason) else cause not in _FINAL
 
     def _backoff(self, replica: Replica) -> int:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from ksched.objects import Pod
-from ksched.objects.protection import REMOVAL_TAINTS, outlasts_scale_down
+from ksched.objects.protection import REMOVAL_TAINTS, WAS_BARE, outlasts_scale_down
 from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import RecordedPod
 from ksched.traces.kubernetes.reduction import Json, picked
@@ -203,5 +203,7 @@ def _is_lost(pod: RecordedPod, outage: _Period) -> bool:
 
 def _is_protected(pod: RecordedPod) -> bool:
     metadata = json.loads(pod.metadata)
+    if "owner" not in metadata:
+        metadata.setdefault("annotations", {})[WAS_BARE] = "true"
     parsed = Pod.model_validate({"metadata": picked(metadata, ["annotations"]), "spec": pod.spec})
-    return outlasts_scale_down(parsed, is_job=not pod.restarts, has_controller="owner" in metadata)
+    return outlasts_scale_down(parsed, is_job=not pod.restarts)

@@ -14,7 +14,7 @@ from ksched_plugins.plugin_args import PluginArgs
 class ConsolidateArgs(PluginArgs):
     """How many pods may move, and when."""
 
-    budget: float = Field(2, ge=0, le=1e6, description="the most moves per 100 pods that have been submitted")
+    budget: float = Field(2, ge=0, le=1e6, description="the most moves per 100 submitted pods, without DaemonSets")
     interval_seconds: float = Field(3600, ge=1, le=366 * 86400, description="the time between two rounds")
 
 
@@ -42,7 +42,7 @@ class Consolidate:
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         if not plan.new_round(self._args.interval_seconds):
             return
-        self._submitted = max(self._submitted, jobs.id.item(-1) + 1)
+        self._submitted = max(self._submitted, jobs.count_submitted())
         allowed = self._args.budget * self._submitted / 100
         counts = jobs.pods_per_node
         is_in_use = counts > 0

@@ -69,7 +69,7 @@ def test_the_scores_choose_among_the_nodes_in_use():
     }
 
 
-def replayed(tmp_path, change=lambda recording, pod: None):
+def replayed(tmp_path, change=lambda recording, pod: None, **args):
     """Replay two services, one with two replicas on node a, and one with one on node b."""
     recording = Recording()
     for node in "ab":
@@ -78,7 +78,8 @@ def replayed(tmp_path, change=lambda recording, pod: None):
     for number in range(2):
         recording.pod(f"web-{number}", "a", -1, service="web", edit=lambda pod: change(recording, pod))
     recording.pod("db-0", "b", -1, service="db", edit=lambda pod: change(recording, pod))
-    result = ksched.evaluate({"c": policy()}, recording.trace(tmp_path, 3), replay={"start": "recorded"}, **QUIET)
+    trace = recording.trace(tmp_path, 3)
+    result = ksched.evaluate({"c": policy(**args)}, trace, replay={"start": "recorded"}, **QUIET)
     return list(moves(result).values())
 
 
@@ -89,6 +90,20 @@ def test_a_daemon_set_neither_moves_nor_keeps_its_node(tmp_path):
 @pytest.mark.parametrize("annotations", [{SAFE_TO_EVICT: "false"}, {DO_NOT_DISRUPT: "true"}])
 def test_protected_pods_stay(tmp_path, annotations):
     assert replayed(tmp_path, lambda recording, pod: pod["metadata"].update(annotations=annotations)) == []
+
+
+@pytest.mark.parametrize(("budget", "expected"), [(33, []), (34, ["ba"])])
+def test_the_budget_is_a_share_of_the_pods_without_daemon_sets(tmp_path, budget, expected):
+    assert replayed(tmp_path, budget=budget) == expected
+
+
+@pytest.mark.parametrize("restart_policy", ["Always", "Never"])
+def test_pods_that_had_no_controller_stay(tmp_path, restart_policy):
+    def bare(recording, pod):
+        del pod["metadata"]["ownerReferences"]
+        pod["spec"]["restartPolicy"] = restart_policy
+
+    assert replayed(tmp_path, bare) == []
 
 
 def test_pods_with_local_storage_stay(tmp_path):

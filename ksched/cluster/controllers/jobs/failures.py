@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ksched.cluster.clock import Clock
@@ -30,6 +30,11 @@ def is_suspended(pod: Pod) -> bool:
     """Return whether a job policy stopped the pod. Like suspending its Job, that causes no back-off."""
     condition = pod.status.disruption
     return condition is not None and (condition.message or "").startswith(STOPPED_BY_JOB_POLICY)
+
+
+def causes_backoff(pod: Pod, moved_pods: Container[str]) -> bool:
+    """Return whether a failed pod delays the next pods of its Job."""
+    return pod.metadata.uid not in moved_pods and not is_suspended(pod)
 
 
 def verdict(job: Job, pod: Pod) -> tuple[str, str]:
@@ -90,7 +95,7 @@ class Failures(NamedTuple):
     def and_then(self, succeeded: Sequence[Pod], failed: Sequence[Pod], clock: Clock) -> Failures:
         """Extend the failure streak with these finished pods; a success resets it."""
         last_success = max((finish_time(pod, clock) for pod in succeeded), default=None)
-        return self.after(last_success, [finish_time(pod, clock) for pod in failed if not is_suspended(pod)])
+        return self.after(last_success, [finish_time(pod, clock) for pod in failed])
 
     def after(self, last_success: int | None, times: Sequence[int]) -> Failures:
         """Extend the streak with failures at ``times``, of which only those after ``last_success`` count."""

@@ -6,7 +6,7 @@ environment variable and a hostname for it, too: without those they share one sp
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from operator import attrgetter
 from typing import Any
 
@@ -26,7 +26,7 @@ from ksched.cluster.controllers.common.status import without_finalizer
 from ksched.cluster.controllers.common.workqueue import Steps, WorkQueue, call, noting_calls, unless_gone
 from ksched.cluster.controllers.config import MAX_PODS_PER_SYNC, TRACKING_FINALIZER
 from ksched.cluster.controllers.jobs import indexes
-from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, is_failed, verdict
+from ksched.cluster.controllers.jobs.failures import FAIL_JOB, IGNORE, Failures, causes_backoff, is_failed, verdict
 from ksched.cluster.controllers.jobs.indexes import parse_indexes
 from ksched.cluster.controllers.jobs.tracking import (
     COMPONENT,
@@ -58,7 +58,8 @@ class JobController(Controller):
 
     COMPONENT = COMPONENT
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, moved_pods: Container[str] = ()) -> None:
+        self._moved_pods = moved_pods
         super().__init__(context)
         self._config = context.config
         self._jobs = context.informer(Job)
@@ -168,6 +169,7 @@ class JobController(Controller):
         else:
             counted = sum(verdict(job, pod)[0] != IGNORE for pod in failed)
         sync.failed = (status.failed or 0) + counted + len(sync.uncounted.failed)
+        failed = [pod for pod in failed if causes_backoff(pod, self._moved_pods)]
         sync.failures = self._failures.get(job.key, Failures()).and_then(succeeded, failed, self._clock)
         if status.start_time is None and not job.spec.suspend:
             sync.status = sync.status.replaced(start_time=self._clock.timestamp())

@@ -12,12 +12,7 @@ from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.cluster_autoscaler.options import ClusterAutoscalerOptions
 from ksched.features.autoscaling.drain import HEADROOM, Drain, grace_of, release, taint
-from ksched.features.autoscaling.snapshot import (
-    ClusterSnapshot,
-    is_daemon,
-    is_mirror,
-    is_ready,
-)
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_daemon, is_of_node, is_ready
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.budgets import budgets_of
 from ksched.objects import CPU, MEMORY
@@ -28,12 +23,20 @@ from ksched.objects.protection import (
     SAFE_TO_EVICT,
     SCALE_DOWN_DISABLED,
     TO_BE_DELETED,
-    blocking_volumes,
-    is_replicated,
+    Protection,
+    protections,
 )
 from ksched.tables import PodView
 
 _SYSTEM = "kube-system"
+_HONOURED = (
+    Protection.UNTIL_COMPLETION,
+    Protection.NO_CONTROLLER,
+    Protection.HAD_NO_CONTROLLER,
+    Protection.CUSTOM_CONTROLLER,
+    Protection.NOT_SAFE,
+    Protection.LOCAL_DATA,
+)
 
 
 class Drainability(Enum):
@@ -58,21 +61,25 @@ def verdict(
     """
     meta = pod.metadata
     is_stuck = meta.deletion_timestamp is not None and age(meta.deletion_timestamp) > grace_of(pod) + HEADROOM
-    if is_mirror(pod) or is_daemon(pod) or is_stuck:
+    if is_of_node(pod) or is_stuck:
         return Drainability.STAYS
-    safe = meta.annotations.get(SAFE_TO_EVICT)
-    if safe in ("true", "on-completion"):
-        return Drainability.MOVES if safe == "true" else Drainability.WAITS
-    if not is_replicated(pod, trusts_operators=not options.skip_nodes_with_custom_controller_pods):
+    if meta.annotations.get(SAFE_TO_EVICT) == "true":
+        return Drainability.MOVES
+    reasons = protections(pod, _HONOURED)
+    if Protection.UNTIL_COMPLETION in reasons:
+        return Drainability.WAITS
+    if Protection.NO_CONTROLLER in reasons or Protection.HAD_NO_CONTROLLER in reasons:
+        return Drainability.BLOCKS
+    if options.skip_nodes_with_custom_controller_pods and Protection.CUSTOM_CONTROLLER in reasons:
         return Drainability.BLOCKS
     budgets = list(budgets_of(objects, pod))
     if options.skip_nodes_with_system_pods and pod.namespace == _SYSTEM and not budgets:
         created = meta.creation_timestamp
         is_old = created is not None and age(created) > options.blocking_system_pod_distruption_timeout
         return Drainability.MOVES if is_old else Drainability.BLOCKS
-    if safe == "false":
+    if Protection.NOT_SAFE in reasons:
         return Drainability.BLOCKS
-    if options.skip_nodes_with_local_storage and blocking_volumes(pod):
+    if options.skip_nodes_with_local_storage and Protection.LOCAL_DATA in reasons:
         return Drainability.BLOCKS
     if any((budget.status.disruptions_allowed or 0) <= disrupted.get(budget.key, 0) for budget in budgets):
         return Drainability.BLOCKS

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from ksched.errors import InputError
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_mirror, is_ready
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.framework.descheduling import PREFER_NO_EVICTION
 from ksched.framework.preempt.budgets import budgets_of
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES, PriorityClass
@@ -16,15 +16,20 @@ from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.storage import PersistentVolumeClaim
 from ksched.objects.machinery.selectors import requirement_matches
+from ksched.objects.protection import Protection, protections
 from ksched.objects.selector_syntax import parse_selector
 from ksched.objects.wellknown import FAILED
 from ksched.tables import PodView
 
 EVICT = "descheduler.alpha.kubernetes.io/evict"
 """Pod annotation that overrides the evictor's rules, except ``node_fit`` and ``namespace_label_selector``."""
-_SOURCE = "kubernetes.io/config.source"
-"""Where a kubelet got the pod from. Any source but the api-server makes it a static pod."""
-_CRITICAL = min(SYSTEM_CLASSES.values())
+_OPTIONAL = {
+    "FailedBarePods": Protection.NO_OWNER,
+    "DaemonSetPods": Protection.DAEMON_SET,
+    "SystemCriticalPods": Protection.CRITICAL,
+    "PodsWithLocalStorage": Protection.LOCAL_VOLUME,
+    "PodsWithResourceClaims": Protection.RESOURCE_CLAIMS,
+}
 
 
 def ready_nodes(snapshot: ClusterSnapshot, selector: str) -> list[Node]:
@@ -45,6 +50,7 @@ class Evictor:
         self._rules = rules
         self._snapshot = snapshot
         self._age = age
+        self._honoured = [Protection.STATIC, *(_OPTIONAL[kind] for kind in rules.protect if kind in _OPTIONAL)]
         self._threshold = self._priority_threshold()
 
     def allows(self, pod: PodView) -> bool:
@@ -64,9 +70,7 @@ class Evictor:
     def _passes(self, pod: PodView) -> bool:
         rules, started, owners = self._rules, pod.pod.status.start_time, pod.pod.metadata.owner_references
         return (
-            not is_mirror(pod.pod)
-            and pod.annotations.get(_SOURCE, "api") == "api"
-            and not pod.terminating
+            not pod.terminating
             and not self._is_protected(pod.pod)
             and not (rules.no_eviction_policy == "Mandatory" and PREFER_NO_EVICTION in pod.annotations)
             and (self._threshold is None or pod.priority < self._threshold)
@@ -77,16 +81,11 @@ class Evictor:
 
     def _is_protected(self, pod: Pod) -> bool:
         kinds = self._rules.protect
-        owned, failed = bool(pod.metadata.owner_references), pod.status.phase == FAILED
-        local = (volume.host_path is not None or volume.empty_dir is not None for volume in pod.spec.volumes)
+        honoured = self._honoured if pod.status.phase == FAILED else [Protection.NO_OWNER, *self._honoured]
         return (
-            (not owned and ("FailedBarePods" in kinds or not failed))
-            or ("DaemonSetPods" in kinds and any(owner.kind == "DaemonSet" for owner in pod.metadata.owner_references))
-            or ("SystemCriticalPods" in kinds and (pod.spec.priority or 0) >= _CRITICAL)
-            or ("PodsWithLocalStorage" in kinds and any(local))
+            bool(protections(pod, honoured))
             or ("PodsWithPVC" in kinds and self._has_protected_claim(pod))
             or ("PodsWithoutPDB" in kinds and not any(budgets_of(self._snapshot.objects, pod)))
-            or ("PodsWithResourceClaims" in kinds and bool(pod.spec.resource_claims))
         )
 
     def _has_protected_claim(self, pod: Pod) -> bool:

@@ -21,19 +21,20 @@ from ksched.objects.core.node import Taint
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE, find_untolerated
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.protection import DO_NOT_DISRUPT, KARPENTER_TAINT
+from ksched.objects.protection import DO_NOT_DISRUPT, KARPENTER_TAINT, Protection, protections
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.tables import PodView
 
 DISRUPTED = Taint(key=KARPENTER_TAINT, effect=NO_SCHEDULE)
 """The taint on a node that is being disrupted."""
+_HONOURED = (Protection.NOT_TO_DISRUPT,)
 
 
 def protected_until(pod: Pod, clock: Clock) -> float:
     """Return when a pod's ``do-not-disrupt`` ends (ns): 0 without one, infinite if it does not end."""
-    value = pod.metadata.annotations.get(DO_NOT_DISRUPT)
-    if value is None or pod.metadata.deletion_timestamp is not None:
+    if not protections(pod, _HONOURED) or pod.metadata.deletion_timestamp is not None:
         return 0
+    value = pod.metadata.annotations[DO_NOT_DISRUPT]
     try:
         duration = inf if value == "true" else parse_go_duration(value)
     except ValueError:
