@@ -4,6 +4,7 @@
 ``unscored`` lists the default scores that it lacks although the input has preferences for them. ``has_own_score`` says
 that a user's score may stand in their place.
 ``running_pods`` counts the pods that had a node when the trace began, and ``observed_us`` is the length of a history.
+``critical_path_us`` is the least length of a trace with dependencies.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from ksched.framework.protocols import is_shipped
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
+from ksched.runs.jobs.critical_path import critical_path_us
 from ksched.traces.named_workloads import has_synthetic_requests
 from ksched.traces.recorded_placement import start_nodes
 from ksched.traces.times import observed_span
@@ -31,6 +33,8 @@ def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scor
         disclosures["running_pods"] = running_pods
     if setup.is_timed and (observed_us := observed_span(setup.trace())) is not None:
         disclosures["observed_us"] = observed_us
+    if setup.is_timed and (path_us := critical_path_us(setup.trace())) is not None:
+        disclosures["critical_path_us"] = path_us
 
     unscored = set()
     has_own_score = False

@@ -79,5 +79,7 @@ def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
         assert all(gaps_beside(comparison, policy, workload, Column(metric, "", "")) for policy in below)
         assert not below or metric.startswith("nodes_in_use")
     assert "nan" not in " ".join(explanation(comparison))
-    finding = str(comparison.answer)
-    assert ("rival" in finding or comparison.answer.obstacle) and "nan" not in finding
+    answer = comparison.answer
+    assert answer.obstacle is None
+    assert [finding.result.policy for finding in answer.findings] == ["rival"]
+    assert "rival " in str(answer) and "nan" not in str(answer)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from statistics import fmean
 
 from ksched.common.nouns import first_of
+from ksched.report.data.given_cluster import has_only_autoscaler_taints
 from ksched.report.data.results import POLICY_AXIS, Results, Run, RunTables
 from ksched.report.metrics.placement import preferences_met, untolerated_taints
 
@@ -67,7 +68,7 @@ def ignored_preferences(results: Results) -> list[str]:
     by_policy = _by_policy(results)
     ignoring: dict[tuple[str, ...], list[str]] = {}
     for policy, runs in by_policy.items():
-        lacking = (score for score in _PREFERENCES if any(score in run.facts.get("unscored", ()) for run in runs))
+        lacking = (score for score in _PREFERENCES if any(_ignores(run, score) for run in runs))
         scores = tuple(score for score in lacking if not _serves_it_itself(policy, score, by_policy))
         if scores:
             ignoring.setdefault(scores, []).append(policy)
@@ -81,6 +82,13 @@ def ignored_preferences(results: Results) -> list[str]:
             f"profile does. To keep that, add {'+'.join(scores)} to the policy, or write default+POLICY."
         )
     return warnings
+
+
+def _ignores(run: Run, score: str) -> bool:
+    if score not in run.facts.get("unscored", ()):
+        return False
+    # Releases 0.8 and 0.9 took the autoscaler's own taints for the input's.
+    return score != "TaintToleration" or not has_only_autoscaler_taints(RunTables(run).replay)
 
 
 def impossible_preferences(results: Results) -> list[str]:

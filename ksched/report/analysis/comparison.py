@@ -349,13 +349,18 @@ class Comparison:
     def summary(self) -> pd.DataFrame:
         """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part).
 
-        For the windows of a replay, ``mean`` is their value when measured together.
+        A trace that is also measured as a whole has that one value. The columns that begin with ``replicate_`` describe
+        its windows, periods or draws, and otherwise repeat the others.
         """
-        defined = self.per_run.dropna(subset=["value"])
-        grouped = defined.groupby(KEYS, sort=False)["value"]
-        spread = grouped.agg(n="count", sd="std", min="min", max="max").reset_index()
-        means = self.per_replay.dropna(subset=["value"]).groupby(KEYS, sort=False)["value"].mean().rename("mean")
-        return spread.join(means, on=KEYS)[[*KEYS, "n", "mean", "sd", "min", "max"]]
+        replicates = _spread(self.per_run).add_prefix("replicate_")
+        table = replicates.join(_spread(self.per_replay))
+        table["n"] = table["n"].fillna(0).astype("int64")
+        return table[["n", "mean", "sd", "min", "max", *replicates.columns]].reset_index()
+
+
+def _spread(values: pd.DataFrame) -> pd.DataFrame:
+    grouped = values.dropna(subset=["value"]).groupby(KEYS, sort=False)["value"]
+    return grouped.agg(n="count", mean="mean", sd="std", min="min", max="max")
 
 
 def compare(

@@ -15,8 +15,9 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.report.data.given_cluster import is_bought, largest_cluster
 from ksched.report.data.job_classes import seconds
-from ksched.report.data.occupancy import REQUEST, mean_capacity
+from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import REPLICA_KEY, Results, Run, RunTables, last_attempts
 from ksched.result_directory.layout import read_json
 
@@ -52,7 +53,7 @@ def fingerprint(tables: RunTables) -> Fingerprint:
         pods=_digest(by_name[[*REPLICA_KEY, "cpu_milli", "memory_b", "gpu_milli"]]),
         order=_digest(arrival[REPLICA_KEY]),
         times=_digest(by_name[[*REPLICA_KEY, "t_submit_us"]]),
-        nodes=_digest(tables.nodes.sort_values("node", kind="stable")[shape]),
+        nodes=_digest(tables.nodes[~is_bought(tables)].sort_values("node", kind="stable")[shape]),
         placement=_digest(by_name[[*REPLICA_KEY, "node"]]),
     )
 
@@ -144,6 +145,7 @@ class WorkloadProfile(NamedTuple):
     """The workload of one run.
 
     Attributes:
+        nodes: Their number. Here and in ``load``, a node group counts with its limit.
         span_s: Length of the arrival period; 0 for a single burst and for a replay without times.
         load: Resource -> requested resource-seconds over the capacity of that period. Without a period, requests
             over capacity.
@@ -177,11 +179,11 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
             lifetime = np.fmin(seconds(replicas["t_end_us"]), end) - submitted
             weights = np.where(np.isnan(nominal), lifetime, nominal) / span
         immediate = float(((replicas["wait_s"] == 0) & replicas["t_start_us"].notna()).mean())
+    nodes, capacities = largest_cluster(run)
     load = {
         resource: float(np.nansum(weights * replicas[REQUEST[resource]].to_numpy())) / capacity
-        for resource, capacity in mean_capacity(run).items()
+        for resource, capacity in capacities.items()
     }
-    nodes = run.nodes["node"].nunique()
     sizes = frozenset(run.nodes[["cpu_milli", "memory_b", "gpu_count"]].itertuples(index=False, name=None))
     return WorkloadProfile(len(run.job_records), len(replicas), nodes, span, load, immediate, sizes)
 

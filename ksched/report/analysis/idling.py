@@ -15,7 +15,9 @@ import numpy as np
 
 from ksched.accounting.arrays import Bools, Floats
 from ksched.accounting.states import INTERRUPTED
+from ksched.question import PROVISIONED
 from ksched.report.analysis.work import PACE, Shortfall
+from ksched.report.data.batches import batch_end_us
 from ksched.report.data.nodes_in_use import arrival_periods, time_within, workload_stays
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import RunTables
@@ -72,6 +74,7 @@ class Loads:
     def __init__(self) -> None:
         self._by_seed: dict[tuple[str, str, Covers], dict[str, _Load]] = {}
         self._has_separate_periods: set[str] = set()
+        self._batches: set[tuple[str, str, str]] = set()
 
     def add(self, workload: str, policy: str, seed: str, run: RunTables, metrics: Iterable[Metric]) -> None:
         """Measure a run for those of the metrics that describe the cluster."""
@@ -79,6 +82,8 @@ class Loads:
             return
         if run.run.replicate.get("kind") == SEPARATE_PERIOD:
             self._has_separate_periods.add(workload)
+        if batch_end_us(run) is not None:
+            self._batches.add((workload, policy, seed))
         for covers in {metric.covers for metric in metrics} - {"jobs"}:
             # The total of a whole run covers all of its work, which ksched.report.analysis.work compares.
             if covers != "total" or run.run.is_window_of_replay:
@@ -96,6 +101,9 @@ class Loads:
 
         # The values are those of the trace itself, if that was replayed.
         measured = [ALL_WINDOWS] if ALL_WINDOWS in seeds else seeds
+        # The bill of a batch covers all of its work, like a total.
+        if metric.name in PROVISIONED and all((workload, policy, seed) in self._batches for seed in measured):
+            return None
         own_loads = [own[seed] for seed in measured]
         other_loads = [others[seed] for seed in measured]
         measures = np.ones(len(_MEASURES), dtype=np.bool_)

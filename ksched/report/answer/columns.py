@@ -15,7 +15,8 @@ PREFERENCES = ("preferences_met", "untolerated_taints")
 COSTS = (
     ("waiting_jobs",),
     (MEAN_WAIT, "job_completion_mean", "job_wait_p99"),
-    ("lost_pods", "moved_pods"),
+    ("evicted_pods",),
+    ("lost_pods", "moved_pods_in_window", "moved_pods"),
     *((name,) for name in PREFERENCES),
     ("services_on_one_node", "services_in_one_zone", "service_node_share", "service_zone_share"),
     ("pending_replicas", "lost_jobs", "scheduled_pods", "completed_jobs"),
@@ -73,6 +74,8 @@ def answer_column(comparison: Comparison) -> Column:
     A policy under study is judged by the first metric that the experiment names, even in a tie. The Holm correction
     covers this selection.
     """
+    if unanswered := _unanswered(comparison):
+        return unanswered
     columns = headline_columns(comparison)
     candidates = columns_of(comparison, comparison.primary)
     if comparison.declared and comparison.results.plan.get("focus"):
@@ -94,12 +97,35 @@ def answer_column(comparison: Comparison) -> Column:
     return (candidates or columns)[0]
 
 
+def _unanswered(comparison: Comparison) -> Column | None:
+    """Return the metric of the question if it cannot be compared. No other metric may take its place."""
+    # The headline says that a policy placed no pod, and the report that a metric failed.
+    if comparison.refusals or comparison.question.metric not in comparison.metrics:
+        return None
+    asked = keys_of(comparison.question.metrics)
+    # A workload's own metrics are alternatives, such as energy with times and power without.
+    if comparison.declared:
+        asked = asked[:1]
+    valued = [key for key in comparison.primary if key in asked or (key[0], "") in asked]
+    if any(comparison.row(*cell, *key) for key in valued for cell in cells_of(comparison)):
+        return None
+    metric, part = (valued or asked)[0]
+    return Column(metric, part, comparison.metrics[metric].heading(part))
+
+
 def cost_groups(comparison: Comparison) -> list[list[Column]]:
     """Return the defined metrics of each group of :data:`COSTS`."""
     unwanted = set()
     # If every interrupted pod was moved, "moved" is the more exact word.
     if _restates(comparison, "lost_pods", "moved_pods"):
         unwanted.add("lost_pods")
+    # So is "evicted", and those pods include the moved ones.
+    if _restates(comparison, "lost_pods", "evicted_pods"):
+        unwanted |= {"lost_pods", "moved_pods", "moved_pods_in_window"}
+    # A saving within a window is set against the moves in that window.
+    has_window = comparison.metrics[answer_column(comparison).metric].covers == "arrivals"
+    if not has_window or _restates(comparison, "moved_pods_in_window", "moved_pods"):
+        unwanted.add("moved_pods_in_window")
     groups = ([(name, "") for name in group if name not in unwanted] for group in COSTS)
     return [columns_of(comparison, keys) for keys in groups]
 
@@ -115,6 +141,9 @@ def key_columns(comparison: Comparison, answer: Column, costs: Sequence[Column])
     keys += comparison.primary[:_MOST_DECLARED] if comparison.declared else keys_of(comparison.question.metrics)
     keys += keys_of(comparison.metrics[answer.metric].beside[:1])
     keys += [(cost.metric, cost.part) for cost in costs]
+    # Fewer evictions may be what a higher bill buys.
+    if rows_of(comparison.per_replay, Column("evicted_pods", "", ""))["value"].any():
+        keys.append(("evicted_pods", ""))
     # Policies that serve preferences unequally do not play by the same rules.
     keys += keys_of(PREFERENCES)
     return columns_of(comparison, keys)

@@ -6,6 +6,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting.arrays import Floats, Ints
+from ksched.report.data.batches import batch_end_us
 from ksched.report.data.occupancy import REQUEST, is_daemon, node_capacity, node_intervals
 from ksched.report.data.results import RunTables, once_a_run, replicas_of
 
@@ -80,7 +81,9 @@ def _arrival_span(replay: RunTables) -> tuple[int, int]:
 
 
 def last_arrival_us(replay: RunTables) -> int:
-    """Return when the window of the time averages ends; 0 in a replay without times."""
+    """Return when the window of the time averages ends, or the bill of a batch; 0 in a replay without times."""
+    if batch_end_us(replay) is not None:
+        return replay.run.t_end_us
     return _arrival_span(replay)[1]
 
 
@@ -92,6 +95,18 @@ def arrival_periods(run: RunTables) -> list[tuple[int, int]]:
         last = run.interval_us[1] if last > first or run.run.replicate["measure_from_us"] else last
     periods = [(max(begin, first), min(end, last)) for begin, end in run.periods_us]
     return [(begin, end) for begin, end in periods if end > begin]
+
+
+def billed_periods(run: RunTables) -> list[tuple[int, int]]:
+    """Return the :func:`arrival_periods`, or those of a batch on node groups, which last until its run ends."""
+    if batch_end_us(run) is None:
+        return arrival_periods(run)
+    return _periods_until(run, run.run.t_end_us)
+
+
+def _periods_until(run: RunTables, end_us: int) -> list[tuple[int, int]]:
+    *earlier, (begin_us, _) = run.periods_us
+    return [*earlier, (begin_us, end_us)]
 
 
 def time_within(periods: list[tuple[int, int]], begins: Ints, ends: Ints) -> Floats:
@@ -113,6 +128,23 @@ def mean_and_peak(run: RunTables, steps: Steps) -> tuple[float, float]:
     mean = round(float(np.average(counts, weights=time_within(periods, times, until))), 10)
     # The last arrival lasts for no time of the mean, but belongs to the peak.
     is_seen = time_within(periods, times, until) > 0
-    if periods[-1][1] == last_arrival_us(run.replay):
+    if periods[-1][1] == _arrival_span(run.replay)[1]:
         is_seen[np.searchsorted(times, periods[-1][1], side="right") - 1] = True
     return mean, float(counts[is_seen].max())
+
+
+def billed_mean(run: RunTables, steps: Steps) -> float:
+    """Average a count over the :func:`billed_periods`.
+
+    A batch's total is divided by the time that it would take without waits. Dividing by the length of the run would
+    favour a policy that takes longer on fewer nodes.
+    """
+    end_us = batch_end_us(run)
+    if end_us is None:
+        return mean_and_peak(run, steps)[0]
+    times, counts = steps
+    until = np.append(times[1:], np.iinfo(np.int64).max)
+    durations_us = time_within(billed_periods(run), times, until).astype(np.int64)
+    # Python's integers keep equal bills equal.
+    total = int(durations_us.astype(object) @ counts.astype(object))
+    return total / sum(end - begin for begin, end in _periods_until(run, end_us))

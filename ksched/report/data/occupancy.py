@@ -31,11 +31,18 @@ def measured_us(run: RunTables, begins: npt.ArrayLike, ends: npt.ArrayLike) -> n
 @once_a_run
 def mean_capacity(run: RunTables) -> dict[str, float]:
     """Return the cluster's mean capacity over the measurement interval, for each resource that it has."""
-    added, removed = _lifetimes(run)
-    removed = np.where(removed > run.run.t_end_us, run.interval_us[1], removed)
-    present = measured_us(run, added, removed) / run.duration_us if run.duration_us else 1.0
+    present = presence(run)
     totals = {resource: float((node_capacity(run.nodes, resource) * present).sum()) for resource in REQUEST}
     return {resource: total for resource, total in totals.items() if total > 0}
+
+
+def presence(run: RunTables) -> Floats:
+    """Return the share of the measurement interval for which each row of ``nodes`` existed."""
+    if not run.duration_us:
+        return np.ones(len(run.nodes))
+    added, removed = _lifetimes(run)
+    removed = np.where(removed > run.run.t_end_us, run.interval_us[1], removed)
+    return measured_us(run, added, removed) / run.duration_us
 
 
 def _lifetimes(run: RunTables) -> tuple[Ints, Ints]:

@@ -42,7 +42,7 @@ recorded:
       best_weight: [integer, "The highest such sum of any node at that time, or at its creation if it was never bound;
         null: it has no preferred node affinity."]
       untolerated_taints: [integer, "PreferNoSchedule taints that its node had when it was bound, and that it does not
-        tolerate; null: it has no node, or no node of the run had such a taint."]
+        tolerate; null: it has no node, or no node of the run had such a taint. cluster-autoscaler's own does not count."]
 
   nodes:
     row: "One row per lifetime of a node, in order of joining. A change of its capacity begins a new row."
@@ -321,11 +321,16 @@ report:
       workload: [text, "All other axes but the seed, joined."]
       metric: [text, "The metric's name."]
       part: [text, "Resource or reason; empty for a metric without parts."]
-      n: [integer, "Runs in which the metric is defined.", runs]
-      mean: [number, "Mean over runs; the windows of a replay are measured together.", of the metric]
+      n: [integer, "Runs in which the metric is defined; 1 for a trace that is also measured as a whole.", runs]
+      mean: [number, "Mean over these runs.", of the metric]
       sd: [number, "Standard deviation over runs; null for one run.", of the metric]
       min: [number, "Smallest.", of the metric]
       max: [number, "Largest.", of the metric]
+      replicate_n: [integer, "Windows, periods or draws of such a trace that have a value; otherwise `n`.", runs]
+      replicate_mean: [number, "Their mean.", of the metric]
+      replicate_sd: [number, "Their standard deviation.", of the metric]
+      replicate_min: [number, "The smallest of them.", of the metric]
+      replicate_max: [number, "The largest of them.", of the metric]
 
   pairs:
     row: "One row per pair of runs, metric and part."

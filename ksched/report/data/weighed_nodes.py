@@ -5,6 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
+from ksched.question import autoscaling_of
+from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.nodes_in_use import Steps, busy_intervals, sum_steps
 from ksched.report.data.occupancy import knows_daemons
 from ksched.report.data.results import RunTables, once_a_run
@@ -26,7 +28,17 @@ def described_nodes(replay: RunTables) -> pd.DataFrame:
     names = nodes["node"].astype(str)
     pools = names.map(machines["group"]).astype(object).fillna(nodes["pool"].astype(object))
     prices = names.map(machines["price_per_hour"]).astype("float64").fillna(nodes["price"].astype("float64"))
-    return nodes.assign(pool=pools, price=prices)
+    # Beside node groups, a node without a price is not billed.
+    return nodes.assign(pool=pools, price=prices.fillna(0.0))
+
+
+@once_a_run
+def has_prices(replay: RunTables) -> bool:
+    """Return whether some node or group has a price. A policy that uses only the others then costs 0."""
+    groups = autoscaling_of(replay.run.config).get("groups", {})
+    if any(group.get("price") for group in groups.values()):
+        return True
+    return bool((described_nodes(replay)["price"] > 0).any())
 
 
 @once_a_run
@@ -47,12 +59,13 @@ def provisioned(replay: RunTables) -> pd.DataFrame | None:
         return None
     nodes = described_nodes(replay)
     last_us = replay.run.t_end_us + 1
-    is_bought = nodes["node"].astype(str).isin(costs["node"].astype(str))
-    own = nodes[~is_bought]
+    own = nodes[~is_bought(replay)]
     own = own[_PROPERTIES].assign(begin=own["t_add_us"].fillna(0), end=own["t_remove_us"].fillna(last_us))
-    # A machine is paid for from its order, even if it never joins.
-    sizes = nodes[is_bought].drop_duplicates("pool").set_index("pool")[list(_COLUMNS.values())]
-    bought = sizes.reindex(costs["group"].astype(str)).fillna(0).reset_index(names="pool")
+    # A machine is paid for from its order, even if it never joins. It then has the size of its group's first.
+    sizes = nodes.drop_duplicates("node").set_index("node")[list(_COLUMNS.values())]
+    sizes = sizes.reindex(costs["node"].astype(str)).reset_index(drop=True)
+    pools = costs["group"].astype(str).to_numpy()
+    bought = sizes.fillna(sizes.groupby(pools).transform("first")).fillna(0).assign(pool=pools)
     ends = costs["t_to_us"].mask(costs["t_to_us"] >= replay.run.t_end_us, last_us)
     times = {"begin": costs["t_from_us"].to_numpy(), "end": ends.to_numpy()}
     bought = bought.assign(price=costs["price_per_hour"].to_numpy(), **times)
@@ -68,11 +81,11 @@ def recorded(replay: RunTables, is_in_use: bool) -> pd.DataFrame | None:
 
 
 def weighed(periods: pd.DataFrame, weight: str) -> Steps | None:
-    """Sum one of :data:`WEIGHTS` over time, in its integer steps; None if a node lacks it, or all are free."""
+    """Sum one of :data:`WEIGHTS` over time, in its integer steps; None if a node lacks it."""
     amounts = np.ones(len(periods))
     if weight == "price":
         amounts = periods["price"].to_numpy(dtype=np.float64, na_value=np.nan) * WEIGHTS[weight]
-        if np.isnan(amounts).any() or not amounts.any():
+        if np.isnan(amounts).any():
             return None
     elif weight in _COLUMNS:
         amounts = periods[_COLUMNS[weight]].to_numpy(dtype=np.float64, na_value=0.0)

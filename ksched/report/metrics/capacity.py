@@ -9,9 +9,17 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.question import TopicName
-from ksched.report.data.nodes_in_use import mean_and_peak
+from ksched.report.data.nodes_in_use import billed_mean, mean_and_peak
 from ksched.report.data.results import RunTables
-from ksched.report.data.weighed_nodes import WEIGHTS, described_nodes, in_use, provisioned, recorded, weighed
+from ksched.report.data.weighed_nodes import (
+    WEIGHTS,
+    described_nodes,
+    has_prices,
+    in_use,
+    provisioned,
+    recorded,
+    weighed,
+)
 from ksched.report.metrics.needs import NODE_GROUPS, Need
 from ksched.report.metrics.registry import Function, Metric
 
@@ -33,40 +41,54 @@ class _Nodes(NamedTuple):
     replayed: Callable[[RunTables], pd.DataFrame | None]
     is_in_use: bool
 
+    def average(self, run: RunTables, periods: pd.DataFrame | None, weight: str) -> float:
+        return time_average(run, periods, weight, is_billed=not self.is_in_use)
+
 
 _IN_USE = _Nodes("in_use", "in use", "placement", (), in_use, True)
 _PROVISIONED = _Nodes("provisioned", "provisioned", "cost", (NODE_GROUPS,), provisioned, False)
 
 
-def time_average(run: RunTables, periods: pd.DataFrame | None, weight: str) -> float:
+def time_average(run: RunTables, periods: pd.DataFrame | None, weight: str, *, is_billed: bool = False) -> float:
     """Average the sum of a weight over some periods of nodes; NaN without periods, or if a node lacks the weight."""
     steps = None if periods is None else weighed(periods, weight)
-    return math.nan if steps is None else mean_and_peak(run, steps)[0] / WEIGHTS[weight]
+    if steps is None:
+        return math.nan
+    mean = billed_mean(run, steps) if is_billed else mean_and_peak(run, steps)[0]
+    return mean / WEIGHTS[weight]
 
 
 def _functions(
-    nodes: _Nodes, measure: Callable[[RunTables, pd.DataFrame | None], float | Mapping[str, float]]
+    nodes: _Nodes, measure: Callable[[_Nodes, RunTables, pd.DataFrame | None], float | Mapping[str, float]]
 ) -> tuple[Function, Function]:
     """Return the functions that apply a measure to a replay and to the record."""
 
     def of_replay(run: RunTables) -> float | Mapping[str, float]:
-        return measure(run, nodes.replayed(run.replay))
+        return measure(nodes, run, nodes.replayed(run.replay))
 
     def of_record(run: RunTables) -> float | Mapping[str, float]:
-        return measure(run, recorded(run.replay, nodes.is_in_use))
+        return measure(nodes, run, recorded(run.replay, nodes.is_in_use))
 
     return of_replay, of_record
 
 
-def _by_resource(run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
-    return {} if periods is None else {name: time_average(run, periods, name) for name in run.resources}
+def _number(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> float:
+    return nodes.average(run, periods, "nodes")
 
 
-def _by_pool(run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
+def _price(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> float:
+    return nodes.average(run, periods, "price") if has_prices(run.replay) else math.nan
+
+
+def _by_resource(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
+    return {} if periods is None else {name: nodes.average(run, periods, name) for name in run.resources}
+
+
+def _by_pool(nodes: _Nodes, run: RunTables, periods: pd.DataFrame | None) -> Mapping[str, float]:
     if periods is None or "pool" not in run.nodes:
         return {}
     pools = pd.concat([described_nodes(run.replay)["pool"], periods["pool"]]).dropna().unique()
-    return {str(pool): time_average(run, periods[periods["pool"] == pool], "nodes") for pool in pools}
+    return {str(pool): nodes.average(run, periods[periods["pool"] == pool], "nodes") for pool in pools}
 
 
 def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
@@ -88,7 +110,7 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         needs=nodes.needs,
         **shared,  # type: ignore[arg-type]
     )
-    function, of_record = _functions(nodes, lambda run, periods: time_average(run, periods, "price"))
+    function, of_record = _functions(nodes, _price)
     cost = Metric(
         f"cost_{nodes.key}",
         f"Cost {nodes.adjective}",
@@ -118,8 +140,12 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
     return [capacity, cost, by_pool]
 
 
-_count, _recorded_count = _functions(_PROVISIONED, lambda run, periods: time_average(run, periods, "nodes"))
+_count, _recorded_count = _functions(_PROVISIONED, _number)
 _PAID = "the nodes that are paid for, from their order to their release, in the window of `nodes_in_use_mean`"
+_BATCH = (
+    "If most jobs run mainly after the last arrival, or some depend on others, this is the total of the whole run, "
+    "divided by the time that the jobs would take without waits."
+)
 CAPACITY = (
     *_metrics(_IN_USE, "the nodes in use, which `nodes_in_use_mean` counts"),
     Metric(
@@ -129,7 +155,7 @@ CAPACITY = (
         "lower",
         _count,
         recorded=_recorded_count,
-        meaning=f"Time-averaged number of {_PAID}. Defined with node groups, as are the next three.",
+        meaning=f"Time-averaged number of {_PAID}. {_BATCH} Defined with node groups, as are the next three.",
         parts=(),
         covers="arrivals",
         topic="cost",

@@ -20,6 +20,8 @@ from ksched.report.metrics.capacity import CAPACITY
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
+from ksched.report.metrics.interruptions import evicted_pods, lost_pods, moved_pods_in_window
+from ksched.report.metrics.interruptions import moved_pods as moved_pods
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
 from ksched.report.metrics.needs import FILLED, TIMED
 from ksched.report.metrics.placement import PLACEMENT
@@ -87,31 +89,6 @@ def failed_pods(run: RunTables) -> float:
 def preempted_pods(run: RunTables) -> float:
     """Pods that were preempted by pods of higher priority, whether they ran or only had a node reserved."""
     return float((run.pods["outcome"] == "preempted").sum())
-
-
-@metric("lost_pods", title="Interrupted pods", unit="pods", better="lower", needs=(TIMED,))
-def lost_pods(run: RunTables) -> float:
-    """Attempts that had a node and were stopped by a failure, an eviction or preemption, whether or not they were
-    restarted; not defined where the replay ends no pod."""
-    if not run.run.pending_time_meaningful:
-        return math.nan
-    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED)).sum())
-
-
-@metric("moved_pods", title="Moved pods", unit="pods", better="lower", needs=(TIMED,))
-def moved_pods(run: RunTables) -> float:
-    """Interrupted pods whose replacement got another node, whether a policy, a descheduler, an autoscaler or a failure
-    caused that."""
-    if not run.run.pending_time_meaningful:
-        return math.nan
-    is_attempt = run.held_node & (run.replica_rows >= 0)
-    attempts = run.pods.loc[is_attempt, ["node", "outcome"]]
-    is_interrupted = attempts["outcome"].isin(states.INTERRUPTED).to_numpy()
-    if not is_interrupted.any():
-        return 0.0
-    nodes = pd.Series(pd.factorize(attempts["node"])[0])
-    next_nodes = nodes.groupby(run.replica_rows[is_attempt]).shift(-1)
-    return float((is_interrupted & next_nodes.notna() & (next_nodes != nodes)).sum())
 
 
 # --- times --------------------------------------------------------------------------------------------------------
@@ -364,7 +341,9 @@ BUILT_IN: tuple[Metric, ...] = (
     *CAPACITY,
     *FAIRNESS,
     lost_pods,
+    evicted_pods,
     moved_pods,
+    moved_pods_in_window,
     wasted_work,
     *ENERGY,
 )

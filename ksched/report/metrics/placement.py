@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting.arrays import Ints
+from ksched.report.data.given_cluster import has_only_autoscaler_taints, untolerated_counts
 from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_and_peak, nodes_in_use, sum_steps
 from ksched.report.data.occupancy import REQUEST, is_daemon, knows_daemons, node_capacity
 from ksched.report.data.results import RunTables
@@ -144,10 +145,10 @@ def preferences_met(run: RunTables) -> float:
 )
 def untolerated_taints(run: RunTables) -> float:
     """Share of the placed pods whose node had a PreferNoSchedule taint that they do not tolerate when they were bound.
-    Pods of DaemonSets and static pods do not count."""
-    if "untolerated_taints" not in run.pods:
+    Pods of DaemonSets and static pods do not count, nor does cluster-autoscaler's taint on unneeded nodes."""
+    if "untolerated_taints" not in run.pods or has_only_autoscaler_taints(run.replay):
         return math.nan
-    counts = run.pods["untolerated_taints"][run.held_node & ~is_daemon(run)].dropna()
+    counts = untolerated_counts(run)[run.held_node & ~is_daemon(run)].dropna()
     return 100 * float((counts > 0).mean()) if len(counts) else math.nan
 
 

@@ -17,6 +17,7 @@ from ksched.objects import Node, PodSpec, Toleration
 from ksched.objects.core.node import Taint
 from ksched.objects.core.tolerations import PREFER_NO_SCHEDULE, tolerates
 from ksched.objects.machinery.selectors import PreferredSchedulingTerm, term_matches
+from ksched.objects.protection import CANDIDATE
 from ksched.runs.recording.columns import NEVER
 
 _FOREVER = np.iinfo(np.int64).max
@@ -93,6 +94,11 @@ def soft_taints(node: Node) -> tuple[Taint, ...]:
     return tuple(taint for taint in node.spec.taints if taint.effect == PREFER_NO_SCHEDULE)
 
 
+def _given_taints(node: Node) -> tuple[Taint, ...]:
+    """Leave out cluster-autoscaler's mark on an unneeded node, which is an outcome and nobody's preference."""
+    return tuple(taint for taint in soft_taints(node) if taint.key != CANDIDATE)
+
+
 class NodeVersions:
     """The labels and PreferNoSchedule taints of the nodes over time. A change applies to the bindings of its instant.
 
@@ -111,10 +117,10 @@ class NodeVersions:
     def changed(self, node: Node, t_us: int) -> None:
         """Record that a node joined or was updated."""
         version = self._current.get(node.name)
-        taints = soft_taints(node)
+        taints = _given_taints(node)
         if version is not None:
             before = self._nodes[version]
-            if before.metadata.labels == node.metadata.labels and soft_taints(before) == taints:
+            if before.metadata.labels == node.metadata.labels and _given_taints(before) == taints:
                 return
             self._ends_us[version] = t_us
         self.has_soft_taints |= bool(taints)
@@ -145,7 +151,7 @@ class NodeVersions:
         best = np.full(len(codes), NEVER)
         untolerated = np.full(len(codes), NEVER)
         versions = self._versions_at(nodes, times_us)
-        taints = [soft_taints(node) for node in self._nodes]
+        taints = [_given_taints(node) for node in self._nodes]
         order = np.argsort(codes, kind="stable")
         distinct, firsts = np.unique(codes[order], return_index=True)
         for code, rows in zip(distinct.tolist(), np.split(order, firsts[1:]), strict=False):

@@ -92,7 +92,6 @@ EXPECTED = [
     ("jobs of one pod each: wait_max", "job_wait_max", "", 4),
     ("jobs of one pod each: completion_p999", "job_completion_p999", "", 63.907),
     ("jobs of one pod each: completion_max", "job_completion_max", "", 64),
-    ("none was interrupted", "lost_pods", "", 0),
     ("four ended", "finished_pods", "", 4),
     ("none failed", "failed_pods", "", 0),
     ("none was preempted", "preempted_pods", "", 0),
@@ -112,7 +111,6 @@ EXPECTED = [
 
 
 @pytest.mark.parametrize(("name", "part", "expected"), [r[1:] for r in EXPECTED], ids=[r[0] for r in EXPECTED])
-@pytest.mark.slow
 def test_by_hand(name: str, part: str, expected: float) -> None:
     assert value(name, run_of(), part) == pytest.approx(expected, nan_ok=True)
 
@@ -120,7 +118,7 @@ def test_by_hand(name: str, part: str, expected: float) -> None:
 def test_every_metric_of_pods_and_samples_is_tested_by_hand_and_all_are_explained() -> None:
     # Those of optional tables have modules and tests of their own.
     here = {m.name for m in BUILT_IN if m.function.__module__ == outcomes.__name__}
-    assert {row[1] for row in EXPECTED} | {"idle_final", "moved_pods", "waiting_jobs"} == here
+    assert {row[1] for row in EXPECTED} | {"idle_final", "waiting_jobs"} == here
     assert all(len(m.meaning) > 30 for m in all_metrics().values())
 
 

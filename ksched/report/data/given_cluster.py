@@ -1,0 +1,83 @@
+"""Separate the cluster that an experiment gives from the nodes and taints that its autoscaler adds in a run."""
+
+from __future__ import annotations
+
+import numpy as np
+import pandas as pd
+
+from ksched.accounting.arrays import Bools
+from ksched.question import autoscaling_of
+from ksched.report.data.occupancy import REQUEST, mean_capacity, node_capacity, presence
+from ksched.report.data.results import RunTables, is_among, once_a_run
+
+_SOFT_TAINT = ":PreferNoSchedule"
+
+
+def is_bought(run: RunTables) -> Bools:
+    """Find the rows of ``nodes`` that belong to a node group."""
+    costs = run.optional("node_costs")
+    if costs is None:
+        return np.zeros(len(run.nodes), dtype=np.bool_)
+    return is_among(run.nodes["node"], costs["node"])
+
+
+def largest_cluster(run: RunTables) -> tuple[int, dict[str, float]]:
+    """Return the number of nodes and their mean capacity, with every node group at its limit.
+
+    The capacity is empty if no node of some group joined, since only its nodes show their size.
+    """
+    is_fixed = ~is_bought(run)
+    limits = _group_limits(run)
+    count = run.nodes["node"][is_fixed].nunique() + sum(limits.values())
+    costs = run.optional("node_costs")
+    if costs is None:
+        return count, mean_capacity(run)
+
+    present = presence(run) * is_fixed
+    totals = {resource: float(node_capacity(run.nodes, resource) @ present) for resource in REQUEST}
+    for group, limit in limits.items():
+        members = run.nodes[is_among(run.nodes["node"], costs["node"][costs["group"] == group])]
+        if not len(members):
+            return count, {}
+        for resource in totals:
+            totals[resource] += limit * float(node_capacity(members, resource).max())
+    return count, {resource: total for resource, total in totals.items() if total > 0}
+
+
+def _group_limits(run: RunTables) -> dict[str, int]:
+    """Map each group that can have nodes to their largest number."""
+    costs = run.optional("node_costs")
+    if costs is None:
+        return {}
+    options = autoscaling_of(run.run.config)
+    limits = {str(group): int(size) for group, size in costs["group"].value_counts().items()}
+    if options.get("scaler") or options.get("recorded"):
+        limits |= {name: group["max"] for name, group in options.get("groups", {}).items() if group.get("max")}
+    recorded = run.optional("recorded_groups")
+    if recorded is not None:
+        limits |= dict(zip(recorded["group"].tolist(), recorded["max"].tolist(), strict=True))
+    return {name: limit for name, limit in limits.items() if limit}
+
+
+def untolerated_counts(run: RunTables) -> pd.Series[float]:
+    """Return the column ``untolerated_taints`` of ``pods``.
+
+    Releases 0.8 and 0.9 also counted the autoscaler's mark on an unneeded node. A group's node has all its other
+    taints when it joins.
+    """
+    bought = run.nodes[is_bought(run)]
+    given = dict(zip(bought["node"], _soft_taints(bought), strict=True))
+    most = run.pods["node"].astype(object).map(given).astype("float64")
+    return run.pods["untolerated_taints"].astype("float64").clip(upper=most)
+
+
+@once_a_run
+def has_only_autoscaler_taints(replay: RunTables) -> bool:
+    """Return whether a run has node groups, and shows no PreferNoSchedule taint but their autoscaler's mark."""
+    if "node_costs" not in replay.run.counts or "untolerated_taints" not in replay.pods:
+        return False
+    return not _soft_taints(replay.nodes).any() and not untolerated_counts(replay).any()
+
+
+def _soft_taints(nodes: pd.DataFrame) -> pd.Series[int]:
+    return nodes["taints"].astype(str).str.count(_SOFT_TAINT)

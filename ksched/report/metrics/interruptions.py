@@ -1,0 +1,65 @@
+"""Count the pods that were interrupted, evicted or moved."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+import pandas as pd
+
+from ksched.accounting import states
+from ksched.accounting.arrays import Ints
+from ksched.report.data.nodes_in_use import billed_periods
+from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.metrics.needs import TIMED
+from ksched.report.metrics.registry import metric
+
+
+@metric("lost_pods", title="Interrupted pods", unit="pods", better="lower", needs=(TIMED,))
+def lost_pods(run: RunTables) -> float:
+    """Attempts that had a node and were stopped by a failure, an eviction or preemption, whether or not they were
+    restarted; not defined where the replay ends no pod."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED)).sum())
+
+
+@metric("evicted_pods", title="Evicted pods", unit="pods", better="lower", needs=(TIMED,))
+def evicted_pods(run: RunTables) -> float:
+    """Interrupted pods that an autoscaler or the descheduler evicted."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    is_evicted = run.pods["reason"].isin((states.NODE_SCALE_DOWN, states.DESCHEDULED))
+    return float((run.held_node & run.pods["outcome"].isin(states.INTERRUPTED) & is_evicted).sum())
+
+
+@metric("moved_pods", title="Moved pods", unit="pods", better="lower", needs=(TIMED,))
+def moved_pods(run: RunTables) -> float:
+    """Interrupted pods whose replacement got another node, whether a policy, a descheduler, an autoscaler or a failure
+    caused that."""
+    return float(len(_move_times_us(run))) if run.run.pending_time_meaningful else math.nan
+
+
+@metric("moved_pods_in_window", title="Moved pods in the measured time", unit="pods", better="lower", needs=(TIMED,))
+def moved_pods_in_window(run: RunTables) -> float:
+    """Moved pods that left their node in the time that `nodes_in_use_mean` covers, or with node groups
+    `nodes_provisioned`."""
+    if not run.run.pending_time_meaningful:
+        return math.nan
+    times_us = _move_times_us(run.replay)
+    periods = billed_periods(run) or run.periods_us
+    return float(sum(((begin <= times_us) & (times_us < end)).sum() for begin, end in periods))
+
+
+@once_a_run
+def _move_times_us(run: RunTables) -> Ints:
+    """Return when each moved pod left its node."""
+    is_attempt = run.held_node & (run.replica_rows >= 0)
+    attempts = run.pods.loc[is_attempt, ["node", "outcome", "t_end_us"]]
+    is_interrupted = attempts["outcome"].isin(states.INTERRUPTED).to_numpy()
+    if not is_interrupted.any():
+        return np.zeros(0, dtype=np.int64)
+    nodes = pd.Series(pd.factorize(attempts["node"])[0])
+    next_nodes = nodes.groupby(run.replica_rows[is_attempt]).shift(-1)
+    is_moved = is_interrupted & (next_nodes.notna() & (next_nodes != nodes)).to_numpy()
+    return attempts["t_end_us"][is_moved].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)

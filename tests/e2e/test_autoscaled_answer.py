@@ -1,0 +1,137 @@
+"""What an answer bills under an autoscaler, and what it describes as input."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.report.analysis.advantages import preference_warnings
+from ksched.report.answer.record import Obstacle
+from tests.e2e.recordings import Recording
+
+pytestmark = pytest.mark.slow
+
+QUIET = {"jobs": 1, "progress": False}
+POLICIES = {"default": {}, "packed": "MostAllocated"}
+NODES = pd.DataFrame({"name": ["own"], "cpu": 8, "mem_gb": 32})
+STORED = Path(__file__).parents[1] / "released/0.9.0/autoscaled/results"
+
+
+def jobs_of(submit, run, cpu=5, **more):
+    return pd.DataFrame({"submit": submit, "run": run, "cpu": cpu, "mem_gb": 1, **more})
+
+
+def cloud(start, most=None, scaler="cluster-autoscaler", **more):
+    group = {"like": "own", "start": start, "max": most or start, "price": 2}
+    return {"groups": {"cloud": group}, "scaler": scaler, **more}
+
+
+def evaluate(jobs, autoscaling, policies=POLICIES, **keys):
+    return ksched.evaluate(policies, jobs, nodes=NODES, autoscaling=autoscaling, **QUIET, **keys)
+
+
+class OneNode:
+    """Saves nodes by making the jobs queue."""
+
+    name = "OneNode"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.names == "cloud-0"
+
+
+@pytest.mark.parametrize("bought", [0, 1])
+def test_own_nodes_cost_nothing(bought):
+    result = evaluate(jobs_of([0, 100, 200], 50), cloud(bought, 1, trace_nodes=True))
+    assert result.answer.column.metric == "cost_provisioned"
+    values = result.summary(["cost_provisioned", "nodes_provisioned"])
+    assert values.loc["packed"].tolist() == [2 * bought, 1 + bought]
+
+
+@pytest.mark.parametrize(
+    ("submit", "keys", "length_s"),
+    [([0, 1, 2], {}, 3602), ([0, 0, 0], {}, 3600), ([0, 1, 2], {"replay": {"horizon": "30m"}}, 1800)],
+)
+def test_a_batch_is_billed_until_it_ends(submit, keys, length_s):
+    result = evaluate(jobs_of(submit, 3600), cloud(5), {"default": {}}, **keys)
+    hourly, bill = result.summary(["cost_provisioned", "cost"]).iloc[0]
+    # The two spare nodes leave after ten minutes.
+    assert bill == pytest.approx(2 * (3 * length_s + 2 * 600) / 3600, rel=0.02)
+    assert hourly == pytest.approx(bill * 3600 / length_s)
+
+
+@pytest.mark.parametrize(("after", "length_h"), [("", 1), ("a|b", 2)])
+def test_delaying_a_batch_saves_nothing(after, length_h):
+    jobs = jobs_of(0, 3600, job=list("abc"), after=["", "", after])
+    result = evaluate(jobs, cloud(3, scaler=None), {"default": {}, "slow": OneNode})
+    assert result.summary("cost_provisioned").iloc[:, 0].tolist() == pytest.approx([6, 3 * 6 / length_h], rel=1e-3)
+
+
+def test_delaying_a_stream_past_its_last_arrival_wins_nothing():
+    result = evaluate(jobs_of(range(0, 7200, 900), 1700), cloud(2), {"default": {}, "slow": OneNode})
+    (finding,) = result.answer.findings
+    assert finding.result.value < finding.result.other_value
+    assert not finding.result.is_comparable
+
+
+def test_one_long_job_does_not_extend_the_bill_of_a_stream():
+    result = evaluate(jobs_of(range(0, 500, 100), [7200, 50, 50, 50, 50]), cloud(3), {"default": {}})
+    assert result.summary("cost_provisioned").iloc[0, 0] == 6
+
+
+@pytest.mark.parametrize("rule", ["restart", "resume"])
+def test_evictions_are_a_cost(rule):
+    jobs = jobs_of([0, 1], 3600, cpu=1)
+    answer = evaluate(jobs, cloud(2, on_eviction=rule), {"packed": "MostAllocated", "default": {}}).answer
+    costs = {cost.column.metric: (cost.value, cost.other_value) for cost in answer.findings[0].costs}
+    assert costs["evicted_pods"] == (1, 0)
+    assert costs.keys().isdisjoint({"lost_pods", "moved_pods"})
+
+
+def test_fewer_evictions_are_in_the_table():
+    answer = evaluate(jobs_of([0, 1], 3600, cpu=1), cloud(2)).answer
+    assert "evicted_pods" in [column.metric for column in answer.key_columns]
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_launches_and_marks_are_not_input(is_stored, tmp_path):
+    """One own node and at most two bought ones, of 8 cores. Nine jobs of 5 cores and 200 s arrive in 7,200 s."""
+    if is_stored:
+        results = ksched.open_results(STORED)
+    else:
+        results = ksched.run_experiment(STORED.with_name("experiment.yaml"), tmp_path, **QUIET).results
+    comparison = ksched.compare(results)
+    ((profile,),) = comparison.profiles.values()
+    assert len(results.table("nodes", policy="default")) > 3
+    assert (profile.nodes, profile.load["cpu"]) == (3, pytest.approx(9 * 5 * 200 / (24 * 7200)))
+    assert results.table("pods")["untolerated_taints"].any() == is_stored
+    assert ("untolerated_taints", "") not in comparison.defined
+    assert preference_warnings(results) == []
+    assert ("cost_provisioned", "") in comparison.defined
+
+
+def test_an_autoscaler_keeps_the_recorded_start(tmp_path):
+    recording = Recording()
+    for number in range(3):
+        recording.node(f"node-{number}")
+        recording.pod(f"web-{number}", f"node-{number}", -5, service="web")
+    recording.pod("job", "node-0", 0.02, 0.04)
+    keys = {"replay": {"start": "recorded"}, "autoscaling": {"recorded": True}}
+    result = ksched.evaluate({"packed": "MostAllocated"}, recording.trace(tmp_path, 0.1), **keys, **QUIET)
+    assert result.summary("nodes_in_use_mean").iloc[0, 0] == 3
+
+
+@pytest.mark.parametrize("horizon", ["30m", "90m"])
+def test_no_metric_replaces_one_without_a_value(horizon, tmp_path):
+    keys = {"primary": ["makespan", "job_wait_mean", "cost"], "replay": {"horizon": horizon}}
+    result = evaluate(jobs_of([0, 1], 3600), cloud(2), {"default": {}, "slow": OneNode}, **keys)
+    assert (result.answer.column.metric, result.answer.obstacle) == ("makespan", Obstacle.UNDEFINED)
+    assert "makespan" in repr(result)
+    assert str(result.answer) in result.report(tmp_path, figures=False).read_text("utf-8")
+
+
+def test_the_summary_keeps_a_replay_apart_from_its_periods():
+    comparison = ksched.compare(ksched.open_results(STORED.parents[2] / "0.8.0/placement/results"))
+    row = comparison.summary().query("metric == 'submitted_jobs'").iloc[0]
+    assert row[["n", "min", "mean", "max"]].tolist() == [1, 120, 120, 120]
+    assert row[["replicate_n", "replicate_mean"]].tolist() == [2, 60]

@@ -1,0 +1,163 @@
+"""Each metric that can make a headline or a cost has a value worked out by hand, here or in test_metrics.py."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from ksched import question
+from ksched.report import RunTables, all_metrics
+from ksched.report.answer import columns
+
+from .fabricated import small_run
+from .test_metrics import EXPECTED
+
+HOUR = 3_600_000_000
+ENERGY = {"energy": {"machines": {"*": [100, 200]}}}
+
+
+def pod(workload, node, begin, end, *, created=None, stopped=None, **more):
+    """A pod of one core, with times in hours. ``stopped`` is the outcome and reason of an interruption."""
+    row = {"workload": workload, "node": node, "t_scheduled_us": begin * HOUR, **more}
+    row["t_create_us"] = HOUR * (begin if created is None else created)
+    if stopped:
+        return row | {"t_deleted_us": end * HOUR, "outcome": stopped[0], "reason": stopped[1]}
+    return row | {"t_finished_us": end and end * HOUR}
+
+
+def changed(run, **fields):
+    return RunTables(replace(run.run, **fields))
+
+
+@cache
+def scaled():
+    """Jobs arrive until hour 4, and the run ends at 6.
+
+    node  cores  price  paid for  in use
+    own   4      none   0-6       0-1, 4-6
+    a     8      2      0-6       0-2, 3-5
+    b     16     5      1-3       2-3
+    """
+    pods = [
+        pod("early", "own", 0, 1),
+        pod("moved", "a", 0, 2, stopped=("evicted", "Descheduled")),
+        pod("waits", "b", 2, 3, created=1),
+        pod("moved", "b", 2, 3, stopped=("evicted", "NodeScaleDown"), incarnation=1),
+        pod("moved", "a", 3, 5, stopped=("preempted", "Preempted"), incarnation=2),
+        pod("lost", "own", 4, 5, stopped=("failed", "OOMKilled")),
+        pod("moved", "own", 5, 6, incarnation=3),
+    ]
+    nodes = [
+        {"node": "own", "taints": "old:PreferNoSchedule"},
+        {"node": "a", "taints": "", "cpu_milli": 8000},
+        {"node": "b", "taints": "", "cpu_milli": 16000, "t_add_us": 2 * HOUR, "t_remove_us": 3 * HOUR},
+    ]
+    costs = {"node": ["a", "b"], "group": ["cloud", "cloud"], "price_per_hour": [2.0, 5.0]}
+    costs |= {"t_from_us": [0, HOUR], "t_to_us": [6 * HOUR, 3 * HOUR]}
+    run = small_run(pods, nodes, end_us=6 * HOUR, node_costs=costs)
+    run.pods["best_weight"] = [None, 9, 9, 9, 9, None, 9]
+    run.pods["preferred_weight"] = [None, 9, 0, 0, 9, None, 4]
+    run.pods["untolerated_taints"] = [1, 0, 0, 0, 1, 0, 1]  # on "a", release 0.9 has counted the autoscaler's mark
+    return run
+
+
+@cache
+def queued():
+    """Two jobs of 1 h and 2 h arrive together, and run one after the other on a node of 4 cores at a price of 2."""
+    pods = [pod("first", "a", 0, 1), pod("second", "a", 1, 3, created=0)]
+    costs = {"node": ["a"], "group": ["cloud"], "price_per_hour": [2.0], "t_from_us": [0], "t_to_us": [3 * HOUR]}
+    return changed(small_run(pods, [{"gpu_model": ""}], end_us=3 * HOUR, node_costs=costs), experiment=ENERGY)
+
+
+@cache
+def service():
+    """Its replicas share a node until hour 1, and a zone until hour 3. The last one arrives at 4."""
+    places = [("a", 0), ("a", 0), ("b", 1), ("c", 3), ("c", 4)]
+    pods = [pod("web", node, begin, None, index=index) for index, (node, begin) in enumerate(places)]
+    nodes = [{"node": node, "zone": zone} for node, zone in zip("abc", "xxy", strict=True)]
+    return small_run(pods, nodes, end_us=5 * HOUR)
+
+
+@cache
+def snapshot():
+    """Of three empty nodes, one must stay. One pod found no node, and one was preempted."""
+    nodes = {"replicas": [6, 0, 0, 0], "removable": [True, True, True, False], "zone": list("xxyy")}
+    spread = {"service": list("abc"), "placed": [4, 2, 1], "most_on_node": [1, 2, 1], "most_in_zone": [4, 2, 1]}
+    pods = [{}, {"node": None, "t_scheduled_us": None, "outcome": "unschedulable"}, {"outcome": "preempted"}]
+    return small_run(pods, end_us=1, timed=False, node_replicas=nodes, service_spread=spread)
+
+
+@cache
+def filled():
+    """One core of four is taken."""
+    node = {"gpu_model": "", "final_cpu_milli": 1000, "final_gpu_milli": 0, "final_pods": 1}
+    run = small_run([{}], [node], end_us=1, timed=False, samples={"t_us": [0, 1], "allocated_cpu": [0.0, 0.25]})
+    return changed(run, trace={"mode": "inflate"}, experiment=ENERGY)
+
+
+BY_HAND = [
+    (scaled, "nodes_in_use_mean", (1 + 3 + 1) / 4),
+    (scaled, "nodes_in_use_max", 2),
+    (scaled, "capacity_in_use.cpu", (1 * 4 + 3 * 8 + 1 * 16) / 4),
+    (scaled, "cost_in_use", (3 * 2 + 1 * 5) / 4),
+    (scaled, "packing_density.cpu", 100 * (1 + 4 + 1) / (1 * 4 + 3 * 8 + 1 * 16)),
+    (scaled, "nodes_provisioned", (4 + 4 + 2) / 4),
+    (scaled, "capacity_provisioned.cpu", (4 * 4 + 4 * 8 + 2 * 16) / 4),
+    (scaled, "cost_provisioned", (4 * 2 + 2 * 5) / 4),
+    (scaled, "cost", 6 * 2 + 2 * 5),
+    (scaled, "cost_per_finished_pod", 22 / 3),
+    (scaled, "node_hours", 6 + 2),
+    (scaled, "nodes_mean", 8 / 6),
+    (scaled, "lost_pods", 4),
+    (scaled, "failed_pods", 1),
+    (scaled, "evicted_pods", 2),
+    (scaled, "moved_pods", 3),
+    (scaled, "moved_pods_in_window", 2),
+    (scaled, "waiting_jobs", 100 / 4),
+    (scaled, "completed_jobs", 3),
+    (scaled, "lost_jobs", 1),
+    (scaled, "preferences_met", 100 * 2 / 5),
+    (scaled, "untolerated_taints", 100 * 2 / 7),
+    (queued, "cost_provisioned", 3 * 2 / 2),
+    (queued, "makespan", 3 * 3600),
+    (queued, "slowdown_mean", (1 + 3 / 2) / 2),
+    (queued, "energy", 3 * 0.125),
+    (service, "services_on_one_node", 1 / 4),
+    (service, "services_in_one_zone", 3 / 4),
+    (snapshot, "nodes_freed", 2),
+    (snapshot, "pending_replicas", 2),
+    (snapshot, "service_node_share", (25 + 100) / 2),
+    (snapshot, "service_zone_share", 100),
+    (snapshot, "services_on_one_node", 1),
+    (snapshot, "services_in_one_zone", 2),
+    (filled, "idle_final.cpu", 75),
+    (filled, "power_final", 125),
+]
+
+
+@pytest.mark.parametrize(("run", "column", "expected"), BY_HAND)
+def test_by_hand(run, column, expected):
+    name, _, part = column.partition(".")
+    assert all_metrics()[name](run())[part] == pytest.approx(expected)
+
+
+def names_in(value):
+    """Yield every text in some nested constants, without a metric's part."""
+    if isinstance(value, str):
+        yield value.partition(".")[0]
+    elif isinstance(value, Mapping):
+        yield from names_in(tuple(value.values()))
+    elif isinstance(value, tuple):
+        for inner in value:
+            yield from names_in(inner)
+
+
+def test_every_metric_of_a_headline_or_cost_has_a_value_by_hand():
+    constants = tuple(value for module in (question, columns) for name, value in vars(module).items() if name.isupper())
+    named = set(names_in(constants))
+    needed = {name for name, metric in all_metrics().items() if name in named or metric.topic != "other"}
+    assert {"cost_provisioned", "evicted_pods", "energy", "stranded_mean"} <= needed
+    # A zero or a missing value would survive a wrong factor.
+    tested = {row[1].partition(".")[0] for row in (*BY_HAND, *EXPECTED) if row[-1] > 0}
+    assert needed - tested == set()
