@@ -5,6 +5,7 @@ from __future__ import annotations
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod, PodSpec, Toleration
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
+from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.wellknown import MIRROR_POD
 
 
@@ -27,10 +28,13 @@ _ALWAYS = (
     _tolerated("unschedulable", NO_SCHEDULE),
 )
 _ON_HOST_NETWORK = _tolerated("network-unavailable", NO_SCHEDULE)
+_tolerations: IdentityCache[PodSpec, tuple[Toleration, ...]] = IdentityCache()
 
 
 def daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Return the template's tolerations plus those of every DaemonSet pod."""
+    if cached := _tolerations.get(spec):
+        return cached
     found = list(spec.tolerations)
     for added in (*_ALWAYS, _ON_HOST_NETWORK) if spec.host_network else _ALWAYS:
         same = [index for index, known in enumerate(found) if known.replaced(toleration_seconds=None) == added]
@@ -38,7 +42,7 @@ def daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
             found[index] = added
         if not same:
             found.append(added)
-    return tuple(found)
+    return _tolerations.put(spec, tuple(found))
 
 
 class DaemonNodes:

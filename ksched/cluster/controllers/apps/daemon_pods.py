@@ -52,6 +52,11 @@ def target(pod: Pod) -> str | None:
     return None
 
 
+def age(pod: Pod) -> tuple[bool, str, str]:
+    """Return a sort key that puts the oldest scheduled pod first."""
+    return not pod.spec.node_name, pod.metadata.creation_timestamp or "", pod.name
+
+
 def is_updated(daemon_set: DaemonSet, pod: Pod, digest: str) -> bool:
     """Return whether the pod is one of the present template."""
     labels, generation = pod.metadata.labels, _generation(daemon_set)

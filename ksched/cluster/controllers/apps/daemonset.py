@@ -6,13 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from ksched.cluster.apiserver.errors import ApiError, modified
-from ksched.cluster.controllers.apps.daemon_pods import (
-    DaemonRollout,
-    allows_surge,
-    is_updated,
-    new_pod,
-    target,
-)
+from ksched.cluster.controllers.apps.daemon_census import Census, Censuses
+from ksched.cluster.controllers.apps.daemon_pods import DaemonRollout, age, allows_surge, new_pod
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, Revisions, data_of, template_hash
 from ksched.cluster.controllers.common.context import Context, Controller
 from ksched.cluster.controllers.common.events import WARNING
@@ -44,10 +39,11 @@ class DaemonSetController(Controller):
         self._written = Written(context, (Pod, DaemonSet))
         self._pods = Owned(context, Pod, DaemonSet, self.queue.add, self._written)
         self._revisions = Revisions(context, DaemonSet, self.queue.add)
+        self._censuses = Censuses(context)
         self._failures: dict[tuple[object, ...], tuple[int, int]] = {}
         """Time of the last failure and back-off, by DaemonSet, generation and node (client-go util/flowcontrol)."""
         self._sets.follow(self._enqueue, self._pods.owner_deleted)
-        self._nodes.add_handler(self._node_changed, self._node_updated)
+        self._nodes.add_handler(self._node_changed, self._node_updated, self._censuses.node_changed)
 
     # -- events -----------------------------------------------------------------------------------------------
 
@@ -57,9 +53,10 @@ class DaemonSetController(Controller):
 
     def _node_changed(self, node: Node) -> None:
         """Enqueue the DaemonSets that the node affects."""
+        self._censuses.node_changed(node)
         for daemon_set in self._sets.list():
             wanted, may_stay = DaemonNodes(daemon_set.spec.template.spec).on(node)
-            if any(pod.spec.node_name == node.name for pod in self._pods.of(daemon_set)):
+            if self._censuses.of(daemon_set).is_bound_to(node.name):
                 if not may_stay or daemon_set.status.number_misscheduled:
                     self._enqueue(daemon_set)
             elif wanted:
@@ -93,27 +90,29 @@ class DaemonSetController(Controller):
         if failure is not None:
             raise failure
 
-    def _by_node(self, daemon_set: DaemonSet) -> Any:
-        """Group pods by target node, skipping finished pods that are being deleted."""
-        found: dict[str, list[Pod]] = {}
-        pods = yield from self._pods.claim(daemon_set)
-        for pod in pods:
-            node = target(pod)
-            if node is not None and not (is_finished(pod) and pod.metadata.deletion_timestamp is not None):
-                found.setdefault(node, []).append(pod)
-        return found
+    def _census(self, daemon_set: DaemonSet, digest: str) -> Any:
+        """Adopt and release pods, and return the current census."""
+        census = self._censuses.of(daemon_set)
+        if census.disputed:
+            # The informer does not show the result yet, so this census serves one step.
+            pods = yield from self._pods.claim(daemon_set)
+            census = Census(self._context, daemon_set, pods)
+        census.refresh(daemon_set, digest)
+        return census
 
     # -- pods -------------------------------------------------------------------------------------------------
 
     def _manage(self, daemon_set: DaemonSet, digest: str) -> Any:
         """Create missing pods and delete failed, surplus or misplaced ones."""
-        placement = DaemonNodes(daemon_set.spec.template.spec)
-        by_node = yield from self._by_node(daemon_set)
-        nodes, create, delete = self._nodes.list(), [], []
+        census = yield from self._census(daemon_set, digest)
+        if not census.unsettled:
+            return
+        create: list[str] = []
+        delete: list[Pod] = []
         may_surge = allows_surge(daemon_set)
-        for node in nodes:
-            wanted, may_stay = placement.on(node)
-            pods = by_node.get(node.name, [])
+        for node in self._censuses.nodes_named(census.unsettled):
+            wanted, may_stay = census.eligibility(node)
+            pods = census.pods_on(node.name)
             if not pods:
                 create += [node.name] * wanted
                 continue
@@ -127,9 +126,8 @@ class DaemonSetController(Controller):
                 create += [node.name] * (wanted and not running)
                 delete += self._surplus(daemon_set, running, digest)
             else:
-                delete += sorted(running, key=_age)[1:]
-        names = {node.name for node in nodes}
-        delete += [pod for name, pods in by_node.items() if name not in names for pod in pods if not pod.spec.node_name]
+                delete += sorted(running, key=age)[1:]
+        delete += census.stranded()
         yield from self._apply(daemon_set, digest, create, delete)
 
     def _may_delete(self, daemon_set: DaemonSet, pod: Pod, node: str) -> bool:
@@ -151,7 +149,7 @@ class DaemonSetController(Controller):
 
     def _surplus(self, daemon_set: DaemonSet, running: Sequence[Pod], digest: str) -> list[Pod]:
         """Return all pods except the oldest updated one and, until that is available, the oldest old one."""
-        pods = sorted(running, key=_age)
+        pods = sorted(running, key=age)
         new = [pod for pod in pods if pod.metadata.labels.get(REVISION_LABEL) == digest]
         old = [pod for pod in pods if pod not in new]
         surplus = new[1:] + old[1:]
@@ -167,15 +165,15 @@ class DaemonSetController(Controller):
         strategy = daemon_set.spec.update_strategy
         if strategy is None or strategy.type != "RollingUpdate":
             return
-        placement = DaemonNodes(daemon_set.spec.template.spec)
-        by_node = yield from self._by_node(daemon_set)
-        wanted = {node.name for node in self._nodes.list() if placement.on(node)[0]}
-        # Upstream's order is random. This one does not depend on the order in which the pods were observed.
-        by_node = {name: by_node.get(name, []) for name in sorted(wanted | by_node.keys())}
+        census = yield from self._census(daemon_set, digest)
+        if not census.outdated:
+            return
+        wanted = census.wanted
         rollout = DaemonRollout(
             daemon_set, digest, lambda pod: self._is_available(daemon_set, pod), wanted.__contains__
         )
-        moves = rollout.next_moves(by_node, len(wanted))
+        # Upstream's order is random. This one does not depend on the order in which the pods were observed.
+        moves = rollout.next_moves(census.by_node(), len(wanted))
         yield from self._apply(daemon_set, digest, moves.create, moves.delete)
 
     def _apply(self, daemon_set: DaemonSet, digest: str, create: Sequence[str], delete: Sequence[Pod]) -> Any:
@@ -237,8 +235,8 @@ class DaemonSetController(Controller):
 
     def _update_status(self, daemon_set: DaemonSet, digest: str, has_acted: bool) -> Any:
         """Write a changed status, retrying once on conflict."""
-        by_node = yield from self._by_node(daemon_set)
-        counts = self._counts(daemon_set, digest, by_node)
+        census = yield from self._census(daemon_set, digest)
+        counts = dict(census.counts)
         if counts["number_ready"] != counts["number_available"]:
             self.queue.add_after(daemon_set.key, (daemon_set.spec.min_ready_seconds or 0) * SECOND)
         known = daemon_set.status
@@ -253,30 +251,3 @@ class DaemonSetController(Controller):
             status = stored.status.replaced(**counts)
             written = yield from checked(self._client.update_status, stored.replaced(status=status))
         self._written.note(daemon_set.key, written)
-
-    def _counts(self, daemon_set: DaemonSet, digest: str, by_node: dict[str, list[Pod]]) -> dict[str, int]:
-        """Return the status' counters; of several pods on a node the oldest counts."""
-        placement, counted, misplaced, desired = DaemonNodes(daemon_set.spec.template.spec), [], 0, 0
-        for node in self._nodes.list():
-            wanted, _ = placement.on(node)
-            pods = by_node.get(node.name)
-            desired += wanted
-            if pods and wanted:
-                counted.append(min(pods, key=_age))
-            elif pods:
-                misplaced += 1
-        available = sum(self._is_available(daemon_set, pod) for pod in counted)
-        return {
-            "desired_number_scheduled": desired,
-            "current_number_scheduled": len(counted),
-            "number_misscheduled": misplaced,
-            "number_ready": sum(ready_since(pod) is not None for pod in counted),
-            "updated_number_scheduled": sum(is_updated(daemon_set, pod, digest) for pod in counted),
-            "number_available": available,
-            "number_unavailable": desired - available,
-        }
-
-
-def _age(pod: Pod) -> tuple[bool, str, str]:
-    """Return a sort key that puts the oldest scheduled pod first."""
-    return not pod.spec.node_name, pod.metadata.creation_timestamp or "", pod.name
