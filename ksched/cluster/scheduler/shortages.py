@@ -196,7 +196,7 @@ class Shortages:
         row = self._table.resource_row(resource)
         if row not in self._resources.tolist():
             self._resources = np.append(self._resources, row)
-            self._requests = np.pad(self._requests, ((0, 1), (0, 0)), constant_values=_NO_REQUEST)
+            self._requests = np.vstack([self._requests, np.full(self._requests.shape[1], _NO_REQUEST)])
             weights = [0, self._hashes[resource, _LARGE_ENOUGH], self._hashes[resource, _TOO_SMALL]]
             self._weights = np.vstack([self._weights, np.array(weights, dtype=np.int64)])
             self._free = self._free_on(slice(self._table.n))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ksched.framework.listers import Listers
-from ksched.objects import LabelSelectorMatcher, Pod, PodDisruptionBudget
+from ksched.objects import Pod, PodDisruptionBudget
+from ksched.objects.machinery.selectors import matcher_of
 from ksched.tables import PlacedPod, PodView
 
 
@@ -14,7 +15,7 @@ class DisruptionBudgets:
 
     def __init__(self, budgets: Iterable[PodDisruptionBudget]) -> None:
         self._budgets = [
-            (budget, LabelSelectorMatcher(budget.spec.selector))
+            (budget, matcher_of(budget.spec.selector))
             for budget in budgets
             if budget.spec.selector is not None
             and (budget.spec.selector.match_labels or budget.spec.selector.match_expressions)
@@ -53,7 +54,16 @@ def budgets_selecting(
     objects: Listers, namespace: str | None, labels: Mapping[str, str]
 ) -> Iterator[PodDisruptionBudget]:
     """Return the budgets that would cover pods with these labels."""
-    for budget in objects.list(PodDisruptionBudget, namespace or "default"):
-        selector = budget.spec.selector
-        if selector is not None and LabelSelectorMatcher(selector).matches(labels):
-            yield budget
+    namespace = namespace or "default"
+    selecting = {}
+    for anchor in (None, *labels.items()):
+        for budget in objects.having(PodDisruptionBudget, _anchor, (namespace, anchor)):
+            if matcher_of(budget.spec.selector).matches(labels):
+                selecting[budget.name] = budget
+    if len(selecting) > 1:  # the order of the index depends on updates
+        return (budget for budget in objects.list(PodDisruptionBudget, namespace) if budget.name in selecting)
+    return iter(selecting.values())
+
+
+def _anchor(budget: PodDisruptionBudget) -> tuple[str, tuple[str, str] | None]:
+    return budget.namespace or "default", matcher_of(budget.spec.selector).anchor

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from ksched.objects.machinery.base import Int, KubeModel, Many, Str
+from ksched.objects.machinery.base import IdentityCache, Int, KubeModel, Many, Str
 from ksched.objects.machinery.meta import LabelSelector, LabelSelectorRequirement
 
 IN: Final = "In"
@@ -203,6 +203,14 @@ class LabelSelectorMatcher:
 
     def __hash__(self) -> int:
         return hash(self._identity())
+
+
+_matchers: IdentityCache[LabelSelector | None, LabelSelectorMatcher] = IdentityCache()
+
+
+def matcher_of(selector: LabelSelector | None) -> LabelSelectorMatcher:
+    """Compile an object's selector, once for all versions of the object that share it."""
+    return _matchers.get(selector) or _matchers.put(selector, LabelSelectorMatcher(selector))
 
 
 def _format_requirement(key: str, operator: str, values: frozenset[str]) -> str:

@@ -102,6 +102,8 @@ class SelectedPods:
         self._context = context
         self._on_change = on_change
         self._selectors: dict[str, dict[str, tuple[Selects, dict[str, Pod]]]] = {}
+        self._matched: dict[str, tuple[Mapping[str, str], list[str]]] = {}
+        """By UID, a pod's labels and the objects that select it, until a selector changes."""
         self._watches = False
 
     def select(self, namespace: str, name: str, selects: Selects) -> None:
@@ -114,10 +116,12 @@ class SelectedPods:
         pods = [pod for pod in self._context.informer(Pod).store.values() if pod.namespace == namespace]
         found = {pod.metadata.uid or "": pod for pod in pods if selects(pod.metadata.labels)}
         self._selectors.setdefault(namespace, {})[name] = (selects, found)
+        self._matched.clear()
 
     def forget(self, namespace: str, name: str) -> None:
         """Remove an object's selector."""
         self._selectors.get(namespace, {}).pop(name, None)
+        self._matched.clear()
 
     def of(self, namespace: str, name: str) -> list[Pod]:
         """Return the pods an object selects, in the order they became known."""
@@ -128,13 +132,20 @@ class SelectedPods:
         pod = new or old
         assert pod is not None
         uid = pod.metadata.uid or ""
-        before, after = [], []
-        for name, (selects, pods) in self._selectors.get(pod.namespace, {}).items():
-            if uid in pods:
-                before.append(name)
-            if new is not None and selects(new.metadata.labels):
-                pods[uid] = new
-                after.append(name)
-            else:
-                pods.pop(uid, None)
+        selectors = self._selectors.get(pod.namespace, {})
+        labels, before = self._matched.pop(uid, (None, None))
+        if before is None:
+            before = [name for name, (_, pods) in selectors.items() if uid in pods]
+        after = []
+        if new is not None:
+            after = before
+            if labels != new.metadata.labels:
+                labels = new.metadata.labels
+                after = [name for name, (selects, _) in selectors.items() if selects(labels)]
+            self._matched[uid] = new.metadata.labels, after
+        for name in before:
+            if name not in after:
+                del selectors[name][1][uid]
+        for name in after:
+            selectors[name][1][uid] = pod
         self._on_change(old, new, before, after)

@@ -17,7 +17,7 @@ from ksched.cluster.controllers.common.pods import controller_reference, referre
 from ksched.cluster.controllers.common.status import keep_owners, patch_field
 from ksched.cluster.controllers.common.workqueue import Answer, call, in_batches, unless_gone
 from ksched.objects.machinery.meta import KubeObject
-from ksched.objects.machinery.selectors import LabelSelectorMatcher
+from ksched.objects.machinery.selectors import LabelSelectorMatcher, matcher_of
 from ksched.sim.kernel import Kernel
 
 
@@ -294,4 +294,4 @@ def _is_scheduler_note(old: Any, new: Any) -> bool:
 
 
 def _selector(owner: Any) -> LabelSelectorMatcher:
-    return LabelSelectorMatcher(owner.spec.selector)
+    return matcher_of(owner.spec.selector)
