@@ -1,13 +1,12 @@
 import json
 import shutil
-from collections import defaultdict
 
 import pytest
 
 from ksched.traces.prometheus import client
 from tests.conftest import require
 from tests.prometheus import cluster
-from tests.prometheus.exporter import scrapes, states
+from tests.prometheus.exporter import merged, scrapes, states
 from tests.prometheus.server import backfill, prometheus
 
 DROPPED = ("_created", "_completion_time", "_tolerations", "_owner")
@@ -38,11 +37,7 @@ def _all_scrapes():
         ),
         (cluster.TIMES, {"relabel": lambda name, labels: None if "_node_" in name else labels | {"cluster": "pods"}}),
     ]
-    lines = defaultdict(list)
-    for times, options in ways:
-        for time, own in scrapes(cluster.changes(), times, **options):
-            lines[time] += own
-    return sorted(lines.items())
+    return merged(*(scrapes(cluster.changes(), times, **options) for times, options in ways))
 
 
 @pytest.fixture(scope="session")

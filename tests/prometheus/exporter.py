@@ -6,6 +6,7 @@
 import gzip
 import json
 import re
+from collections import defaultdict
 
 from ksched.objects import Quantity
 from ksched.traces.kubernetes.cluster_record import seconds
@@ -104,6 +105,29 @@ def _node(node, with_labels):
             yield "kube_node_role", own | {"role": key.partition("/")[2]}, 1
     if with_labels:
         yield "kube_node_labels", own | _prefixed("label", meta.get("labels")), 1
+
+
+def karpenter_scrapes(changes, times, **target):
+    """Yield each time with Karpenter's series of the nodes, which name a well-known label without its prefix."""
+    well_known = ("nodepool", "capacity-type", "instance-type", "instance-family", "zone", "region", "arch", "os")
+    for time, nodes in states((change for change in changes if change[2]["kind"] == "Node"), times):
+        lines = []
+        for node in nodes.values():
+            short = {key.partition("/")[2]: value for key, value in node["metadata"]["labels"].items()}
+            labels = {mangled(name): short[name] for name in well_known if name in short}
+            labels |= {"node_name": node["metadata"]["name"], **target}
+            for own, amount in _amounts(node["status"]["allocatable"]):
+                lines.append(line("karpenter_nodes_allocatable", labels | {"resource_type": own["resource"]}, amount))
+        yield time, lines
+
+
+def merged(*sources):
+    """Join the scrapes of several exporters."""
+    lines = defaultdict(list)
+    for source in sources:
+        for time, own in source:
+            lines[time] += own
+    return sorted(lines.items())
 
 
 def _owner(manifest):

@@ -7,13 +7,17 @@ import shutil
 import socket
 import ssl
 import subprocess
+from types import SimpleNamespace
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from typer.testing import CliRunner
 
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.traces.prometheus.client import Access, Client
+from ksched.traces.prometheus import client
+from ksched.traces.prometheus.client import RETRY_DELAYS_S, Access, Client
+from tests.prometheus.cluster import stamp
 from tests.prometheus.reading import read
 from tests.prometheus.server import forward, http_server, prometheus
 
@@ -70,6 +74,110 @@ def test_an_interrupted_conversion_resumes_and_leaves_nothing_behind(store, expe
         assert read(address).content_hash == expected
     assert not any("kube_pod_created" in path for path in asked)
     assert not list((tmp_path / "cache").rglob("*.gz"))
+
+
+@pytest.mark.slow
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("failure", "outage_s"),
+    [
+        ((500, "too many unhealthy instances in the ring"), 120),
+        ((429, "too many outstanding requests"), 120),
+        ((504, "upstream request timeout"), 120),
+        ((422, "context deadline exceeded"), 5),
+    ],
+)
+def test_an_outage_is_waited_out_and_divides_no_query(store, expected, monkeypatch, failure, outage_s):
+    pauses = []
+    answered = []
+    monkeypatch.setattr(client, "RETRY_DELAYS_S", RETRY_DELAYS_S)
+    monkeypatch.setattr(client, "time", SimpleNamespace(sleep=pauses.append))
+
+    def respond(request):
+        if "kube_pod_created" in request.path:
+            if sum(pauses) < outage_s:
+                return failure
+            answered.append(request.path)
+        return forward(store, request.path)
+
+    with http_server(respond) as address:
+        assert read(address).content_hash == expected
+    assert len(answered) <= 2
+
+
+@pytest.mark.slow
+def test_a_limit_is_recognized_whatever_its_status_and_words(store, expected):
+    def respond(request):
+        if "kube_pod_created" in request.path and "3600s" in request.path:
+            refused.append(request.path)
+            return 500, "rpc error: code = ResourceExhausted"
+        return forward(store, request.path)
+
+    refused = []
+    with http_server(respond) as address:
+        assert read(address).content_hash == expected
+    assert len(refused) == 2
+
+
+@pytest.mark.slow
+def test_parameters_that_a_server_refuses_are_sent_once(store, expected):
+    def respond(request):
+        if unknown := parse_qs(urlsplit(request.path).query).keys() - {"query", "time", "start", "end", "step"}:
+            refused.append(unknown)
+            return 400, json.dumps({"error": {"code": 400, "message": "Unknown name"}})
+        return forward(store, request.path)
+
+    refused = []
+    with http_server(respond) as address:
+        assert read(address).content_hash == expected
+    assert len(refused) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_same_tenant", [True, False])
+def test_another_token_resumes_only_if_it_shows_the_same_pods(store, is_same_tenant):
+    def respond(request):
+        status, body = forward(store, request.path)
+        if request.headers["Authorization"] == "Bearer first":
+            return (401, "expired") if "kube_pod_tolerations" in request.path else (status, body)
+        asked.append(request.path)
+        return status, body if is_same_tenant else body.replace(b"train", b"other")
+
+    asked = []
+    with http_server(respond) as address:
+        with pytest.raises(InputError, match="expired"):
+            read(address, access=Access(headers=["Authorization: Bearer first"]))
+        read(address, access=Access(headers=["Authorization: Bearer second"]))
+    assert any("kube_pod_created" in path for path in asked) != is_same_tenant
+
+
+def test_a_token_that_is_renewed_in_its_file_is_read_again(tmp_path):
+    def respond(request):
+        return (200, json.dumps(EMPTY)) if request.headers["Authorization"] == "Bearer second" else (401, "expired")
+
+    (tmp_path / "token").write_text("first")
+    with http_server(respond) as address:
+        connection = Client(address, Access(token_file=tmp_path / "token"))
+        (tmp_path / "token").write_text("second")
+        assert connection.get("query", {"query": "up"}) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", [str.lower, str.upper])
+def test_the_case_of_values_changes_nothing(store, snapshot, change):
+    def respond(request):
+        status, body = forward(store, request.path)
+        answer = json.loads(body)
+        # The next query repeats a value of this one, and the store behind this server does not ignore case.
+        if "topk" not in request.path:
+            for series in answer["data"]["result"]:
+                series["metric"] = {name: change(value) for name, value in series["metric"].items()}
+        return status, json.dumps(answer)
+
+    # Only a snapshot can restore a word that a user chose.
+    options = {"initial": snapshot, "since": stamp(1350)}
+    with http_server(respond) as address:
+        assert read(address, "labels", **options).content_hash == read(store, "labels", **options).content_hash
 
 
 def convert(address, folder, *options):

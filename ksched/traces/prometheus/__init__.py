@@ -6,6 +6,9 @@ Times and requests come from the series, and specs from a snapshot. The result g
 Where to change what:
 
 - To read another metric: a query in ``pod_series`` or ``node_series``, and its use in the matching ``_manifests``.
+- To change which deletions count as evictions: ``evictions``.
+- To change the labels of nodes that are gone: ``label_evidence`` has the facts, and ``gone_nodes`` the guesses.
+- To change how clusters are told apart: ``exporters``.
 - To change authentication, retries or the messages about a server: ``client``.
 - To change how queries are divided and resumed: ``queries``.
 """

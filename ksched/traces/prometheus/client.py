@@ -13,23 +13,25 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import requests
 
 from ksched.errors import InputError
 
-RETRY_DELAYS_S = (0.5, 2, 5)
-_LONGEST_DELAY_S = 60
+RETRY_DELAYS_S = (0.5, 2, 5, 10, 20, 30, 60, 60, 60, 60)
+_FEW_RETRIES = 3
+"""For failures that rarely pass, or that take minutes each."""
+_LONGEST_DELAY_S = 300
 _CONNECT_TIMEOUT_S = 10
 _READ_TIMEOUT_S = 150
 """Prometheus gives up a query after two minutes."""
 _WHOLE_RAW_DATA = {"partial_response": "false", "max_source_resolution": "0", "deny_partial_response": "1"}
-"""For Thanos and VictoriaMetrics. Other servers ignore these."""
+"""For Thanos and VictoriaMetrics. Prometheus ignores these, and Google's service refuses them."""
 _PAGES = re.compile(r"(/api/v1(/query(_range)?)?|/graph|/query)?/*$")
 """What users copy along with the address of a server."""
 _HEADER = re.compile(r"([\w!#$%&'*+.^`|~-]+):[ \t]*([ -~]*)", re.ASCII)
@@ -39,6 +41,8 @@ _CREDENTIALS = (
     "give --token-file, --user, --header or --cert; Mimir needs the header X-Scope-OrgID, "
     "and Amazon's service a proxy that signs requests"
 )
+_LATER = "try again later: the same command resumes"
+_LIMIT_OR_OUTAGE = f"{_LATER}; if the answer names a limit, raise it, or choose one cluster with --select"
 _SHORTEST_SECRET = 3
 
 
@@ -60,20 +64,35 @@ class Access:
     key: Path | None = None
 
 
-class QueryTooLarge(InputError):
-    """The server refused a query that it might answer for a shorter time."""
-
-
 class _TemporaryFailure(InputError):
-    """A request may succeed later, and not before ``delay_s``."""
+    """A request may succeed later, and not before ``delay_s``. It is worth ``retries`` more attempts."""
 
     delay_s = 0.0
+    retries = len(RETRY_DELAYS_S)
+
+
+class QueryFailed(_TemporaryFailure):
+    """The server is down, or the query exceeds one of its limits. Stores use the same statuses and words for both."""
+
+
+_Error = TypeVar("_Error", bound=InputError)
 
 
 class Client:
-    """Sends queries to one server. ``address`` has no credentials, and may be printed."""
+    """Sends queries to one server, and reports each pause to ``on_pause``.
 
-    def __init__(self, url: str, access: Access) -> None:
+    Attributes:
+        address: Has no credentials, and may be printed.
+        pauses: How often it has waited for the server.
+    """
+
+    def __init__(self, url: str, access: Access, on_pause: Callable[[str], object] = lambda text: None) -> None:
+        self.pauses = 0
+        self._on_pause = on_pause
+        self._token_file = access.token_file
+        self._extensions = _WHOLE_RAW_DATA
+        self._answered: set[str] = set()
+        """The endpoints that have accepted a request."""
         try:
             parts = urlsplit(url.strip())
             is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
@@ -84,7 +103,7 @@ class Client:
             raise InputError("expected a URL that starts with http:// or https://", where="--data", hint=_ADDRESS)
         self.address = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{_PAGES.sub('', parts.path, count=1)}"
         self._secrets = [value for _, value in parse_qsl(parts.query)]
-        self._parameters = _WHOLE_RAW_DATA | dict(parse_qsl(parts.query))
+        self._parameters = dict(parse_qsl(parts.query))
         user = access.user
         if user is None and parts.username is not None:
             user = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
@@ -108,10 +127,7 @@ class Client:
             hint = "give only one of --token-file, --user and a header Authorization"
             raise InputError("there are several kinds of authentication", hint=hint)
         if access.token_file is not None:
-            token = _secret_in(access.token_file).removeprefix("Bearer ")
-            if not re.fullmatch(r"[!-~]+", token):
-                raise InputError("expected a token on one line", where=str(access.token_file))
-            headers["Authorization"] = f"Bearer {token}"
+            headers["Authorization"] = f"Bearer {_token_in(access.token_file)}"
         if user is not None:
             name, _, password = user.partition(":")
             if access.password_file is not None:
@@ -127,42 +143,40 @@ class Client:
         """Close its connections."""
         self._session.close()
 
-    def identity(self) -> str:
+    def identity(self, *, with_token: bool) -> str:
         """Hash the address and the credentials, which may choose the tenant. It is too slow to guess a password by."""
-        sent = repr((sorted(self._headers.items()), sorted(self._parameters.items()), self._session.cert))
+        headers = [header for header in self._headers.items() if with_token or not header[1].startswith("Bearer ")]
+        sent = repr((sorted(headers), sorted(self._parameters.items()), self._session.cert))
         return hashlib.pbkdf2_hmac("sha256", sent.encode(), self.address.encode(), 100_000).hex()[:32]
 
-    def get(self, endpoint: str, parameters: Mapping[str, str]) -> Any:
+    def get(self, endpoint: str, parameters: Mapping[str, str], *, is_divisible: bool = False) -> Any:
         """Send a request to ``query`` or ``query_range``, with retries, and return its ``result``.
 
         Raises:
-            QueryTooLarge: The query exceeds a limit of the server.
+            QueryFailed: The server did not evaluate the query. This is not retried if the query ``is_divisible``.
             InputError: There is no complete answer.
         """
-        for delay_s in RETRY_DELAYS_S:
+        for retries, delay_s in enumerate(RETRY_DELAYS_S):
             try:
                 return self._request(endpoint, parameters)
             except _TemporaryFailure as failure:
-                time.sleep(max(delay_s, failure.delay_s))
+                if retries >= failure.retries or (is_divisible and isinstance(failure, QueryFailed)):
+                    raise
+                pause_s = max(delay_s, failure.delay_s)
+                self._on_pause(f"waiting {pause_s:g} s, since the server {failure.message}")
+                self.pauses += 1
+                time.sleep(pause_s)
         return self._request(endpoint, parameters)
 
     def _request(self, endpoint: str, parameters: Mapping[str, str]) -> Any:
-        try:
-            response = self._session.get(
-                f"{self.address}/api/v1/{endpoint}",
-                params={**self._parameters, **parameters},
-                timeout=(_CONNECT_TIMEOUT_S, _READ_TIMEOUT_S),
-                allow_redirects=False,
-            )
-        except requests.exceptions.SSLError as error:
-            hint = "check that it serves https; give its authority with --ca-cert, and a client's with --cert and --key"
-            raise self._error(InputError, f"the TLS connection failed: {_cause(error)}", hint) from None
-        except requests.ReadTimeout:
-            raise self._error(QueryTooLarge, f"no answer came within {_READ_TIMEOUT_S} s") from None
-        except (requests.exceptions.ChunkedEncodingError, requests.exceptions.ContentDecodingError):
-            raise self._error(_TemporaryFailure, "sent a partial response: it was cut off") from None
-        except requests.RequestException as error:
-            raise self._error(_TemporaryFailure, f"cannot be reached: {_cause(error)}", _ADDRESS) from None
+        parameters = {**self._parameters, **parameters}
+        response = self._send(endpoint, self._extensions | parameters)
+        if response.status_code in (401, 403) and self._renew_token():
+            response = self._send(endpoint, self._extensions | parameters)
+        if response.status_code in (400, 422) and self._extensions and endpoint not in self._answered:
+            response = self._send(endpoint, parameters)
+            if response.status_code == 200:
+                self._extensions = {}
         try:
             body = response.json()
         except ValueError:
@@ -171,7 +185,43 @@ class Client:
             body = {}
         if response.status_code != 200 or body.get("status") == "error":
             raise self._refusal(response, body)
+        self._answered.add(endpoint)
         return self._result(response, body)
+
+    def _renew_token(self) -> bool:
+        """Read the token's file again, unless it is a pipe, and return whether it has changed."""
+        if self._token_file is None or not self._token_file.is_file():
+            return False
+        token = _token_in(self._token_file)
+        if token in self._secrets:
+            return False
+        self._secrets.append(token)
+        self._session.headers["Authorization"] = f"Bearer {token}"
+        return True
+
+    def _send(self, endpoint: str, parameters: Mapping[str, str]) -> requests.Response:
+        try:
+            return self._session.get(
+                f"{self.address}/api/v1/{endpoint}",
+                params=parameters,
+                timeout=(_CONNECT_TIMEOUT_S, _READ_TIMEOUT_S),
+                allow_redirects=False,
+            )
+        except requests.exceptions.SSLError as error:
+            hint = "check that it serves https; give its authority with --ca-cert, and a client's with --cert and --key"
+            raise self._error(InputError, f"the TLS connection failed: {_cause(error)}", hint) from None
+        except requests.ReadTimeout:
+            timeout = self._error(QueryFailed, f"gave no answer within {_READ_TIMEOUT_S} s", _LIMIT_OR_OUTAGE)
+            timeout.retries = _FEW_RETRIES
+            raise timeout from None
+        except (requests.exceptions.ChunkedEncodingError, requests.exceptions.ContentDecodingError):
+            raise self._error(_TemporaryFailure, "sent a partial response: it was cut off") from None
+        except requests.RequestException as error:
+            failure = self._error(_TemporaryFailure, f"cannot be reached: {_cause(error)}", _LATER)
+            if not self._answered:  # a wrong address is more likely than an outage
+                failure = self._error(_TemporaryFailure, failure.message, _ADDRESS)
+                failure.retries = _FEW_RETRIES
+            raise failure from None
 
     def _refusal(self, response: requests.Response, body: Mapping[str, Any]) -> InputError:
         """Explain a response that reports a failure."""
@@ -180,23 +230,27 @@ class Client:
             target = re.sub(r"//[^/]*@|[?#].*", "", response.headers["Location"])
             hint = f"if that is a login page, {_CREDENTIALS}; if it is the server, give that address"
             return self._error(InputError, f"redirects to {target}, which is not followed", hint)
+        if isinstance(body.get("error"), dict):  # as Google and Azure nest it
+            body = body["error"]
         reason = str(body.get("error") or body.get("message") or ("" if _is_page(response) else response.text))
         text = f"answered with HTTP {status}: {reason.strip() or response.reason}"
         if status in (401, 403, 407):
             return self._error(InputError, text, _CREDENTIALS)
         if status in (404, 405):
             return self._error(InputError, text, _ADDRESS)
-        if status in (413, 422, 504) or body.get("errorType") == "timeout":
-            return self._error(QueryTooLarge, text)
-        if status != 429 and _LIMIT.search(reason):
-            return self._error(QueryTooLarge, text)
-        if status != 429 and status < 500:
-            return self._error(InputError, text)
-        failure = _TemporaryFailure(self._redacted(text), where=self.address, hint="try again later")
         asked = response.headers.get("Retry-After", "")
-        if asked.isdecimal():
-            failure.delay_s = min(int(asked), _LONGEST_DELAY_S)
-        return failure
+        if status == 429 or asked:
+            busy = self._error(_TemporaryFailure, text, _LATER)
+            if asked.isdecimal():
+                busy.delay_s = min(int(asked), _LONGEST_DELAY_S)
+            return busy
+        if status >= 500 or status in (408, 499) or body.get("errorType") == "timeout":
+            return self._error(QueryFailed, text, _LIMIT_OR_OUTAGE)
+        if status in (413, 422) or _LIMIT.search(reason):
+            limit = self._error(QueryFailed, text, _LIMIT_OR_OUTAGE)
+            limit.retries = _FEW_RETRIES
+            return limit
+        return self._error(InputError, text)
 
     def _result(self, response: requests.Response, body: Mapping[str, Any]) -> Any:
         """Check a response that reports success."""
@@ -215,7 +269,7 @@ class Client:
             raise self._error(_TemporaryFailure, text, "try again when the whole store is available")
         return data["result"] or []
 
-    def _error(self, kind: type[InputError], text: str, hint: str | None = None) -> InputError:
+    def _error(self, kind: type[_Error], text: str, hint: str | None = None) -> _Error:
         return kind(self._redacted(text), where=self.address, hint=hint)
 
     def _redacted(self, text: str) -> str:
@@ -223,6 +277,13 @@ class Client:
             if len(secret) >= _SHORTEST_SECRET:
                 text = text.replace(secret, "***")
         return " ".join(text.split())[:300]
+
+
+def _token_in(path: Path) -> str:
+    token = _secret_in(path).removeprefix("Bearer ")
+    if not re.fullmatch(r"[!-~]+", token):
+        raise InputError("expected a token on one line", where=str(path))
+    return token
 
 
 def _secret_in(path: Path) -> str:

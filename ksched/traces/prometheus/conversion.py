@@ -26,15 +26,19 @@ from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import RESOLUTION_S
 from ksched.traces.prometheus.client import Access, Client
 from ksched.traces.prometheus.coverage import Coverage, find_coverage
-from ksched.traces.prometheus.losses import warn_of_metrics, warn_of_nodes, warn_of_pods
+from ksched.traces.prometheus.evictions import EVICTED, Disruption, Evictions, Life
+from ksched.traces.prometheus.losses import warn_of_metrics, warn_of_nodes, warn_of_pods, warn_of_types
 from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_manifests import NodeManifests
 from ksched.traces.prometheus.node_series import NodeSeries
 from ksched.traces.prometheus.pod_manifests import PodManifests
-from ksched.traces.prometheus.pod_series import REQUESTS, Owner, PodSeries, SeenPod
+from ksched.traces.prometheus.pod_series import DELETIONS, REQUESTS, Owner, PodSeries, SeenPod
 from ksched.traces.prometheus.queries import Queries
+from ksched.traces.prometheus.spelling import Spelling
 from ksched.traces.schema import PROMETHEUS_SOURCE
 from ksched.traces.trace import Trace
+
+_DEFAULT_GRACE_S = 30
 
 
 def _ignore(text: str) -> None:
@@ -66,19 +70,20 @@ def read_prometheus(
     """
     progress = progress or Progress()
     record = ClusterRecord()
-    with closing(Client(url, access or Access())) as client:
-        queries = Queries(client, selectors)
+    with closing(Client(url, access or Access(), progress.step)) as client:
         snapshot = [] if initial is None else read_snapshot(initial, record)
+        queries = Queries(client, selectors, Spelling(snapshot))
+        names = Names(snapshot)
         progress.step(f"looking for kube-state-metrics at {client.address}")
         coverage = find_coverage(queries, since, until)
         progress.found(f"found {coverage}")
         pods = PodSeries(queries, coverage)
-        nodes = NodeSeries(queries, coverage)
+        nodes = NodeSeries(queries, coverage, names)
         pieces = coverage.span.pieces()
         for number, piece in enumerate(pieces, 1):
             with no_collections():
+                pods.read(piece)  # first, since they identify the answers that were kept
                 nodes.read(piece)
-                pods.read(piece)
             counts = f"{nouns.count(len(pods.pods), 'pod', ',')}, {nouns.count(len(nodes.nodes), 'node', ',')}"
             progress.step(f"read {number} of {len(pieces)}, until {unix_timestamp(piece.end)}: {counts}")
         nodes.finish()
@@ -88,21 +93,12 @@ def read_prometheus(
     if REQUESTS not in pods.metrics and not snapshot:
         hint = "give a snapshot with --initial, or let Prometheus keep this metric"
         raise InputError(f"has no samples of {REQUESTS}", where=client.address, hint=hint)
-    history = _HistoryOfSeries(record, coverage, pods, nodes, snapshot).build()
+    history = _HistoryOfSeries(record, coverage, pods, nodes, snapshot, names).build()
     if not record.pods:
         raise InputError("has no pod that ran or waited in this range", where=client.address)
     sources = provenance(__name__, *filter(None, [initial]))
     record.changes[f"read {coverage}"] = 1
     return history.trace(name, {"source": PROMETHEUS_SOURCE, **sources})
-
-
-class _Life(NamedTuple):
-    """The times of a pod. ``phase`` is empty if it still exists, or was deleted before its end."""
-
-    created: float
-    bound: float | None
-    end: float | None
-    phase: str
 
 
 @dataclass(slots=True, eq=False)
@@ -113,14 +109,20 @@ class _Job:
     uid: str
     newest_pod: float = -math.inf
     exists_until: float = -math.inf
-    lives: list[_Life] = field(default_factory=list)
+    lives: list[Life] = field(default_factory=list)
 
 
 class _HistoryOfSeries:
     """Adds the pods and nodes of the series to a history."""
 
     def __init__(
-        self, record: ClusterRecord, coverage: Coverage, pods: PodSeries, nodes: NodeSeries, snapshot: Sequence[Json]
+        self,
+        record: ClusterRecord,
+        coverage: Coverage,
+        pods: PodSeries,
+        nodes: NodeSeries,
+        snapshot: Sequence[Json],
+        names: Names,
     ) -> None:
         self._history = History(coverage.begin, record)
         self._history.end = coverage.end
@@ -128,7 +130,7 @@ class _HistoryOfSeries:
         self._pods = pods
         self._metrics = pods.metrics | nodes.metrics
         self._has_snapshot = bool(snapshot)
-        names = Names(snapshot)
+        self._nodes = nodes
         self._pod_manifests = PodManifests(pods, snapshot, names)
         self._node_manifests = NodeManifests(nodes, snapshot, names, coverage)
         self._job_of: dict[str, _Job] = {}
@@ -140,24 +142,26 @@ class _HistoryOfSeries:
         # A name is free for the next pod only when the last one has ended, so the order matters.
         pods = sorted(self._pods.pods.values(), key=lambda pod: (self._created(pod), pod.namespace, pod.name, pod.uid))
         self._find_jobs(pods)
+        lives = [(pod, self._life(pod)) for pod in pods]
+        disruptions = Evictions(lives, self._nodes, self._coverage).find()
         kept = []
         unmatched = []
-        for pod in pods:
-            manifest, is_matched = self._pod_manifests.manifest(pod)
-            life = self._life(pod, restarts=manifest["spec"]["restartPolicy"] == "Always")
+        for pod, life in lives:
             if life.end is not None and life.end <= self._coverage.begin:
                 continue
             kept.append(pod)
+            manifest, is_matched = self._pod_manifests.manifest(pod)
             if not is_matched:
                 unmatched.append(pod)
                 self._infer_tolerations(pod, manifest, life)
             with record.reading_pod(pod.namespace, pod.name):
-                self._add_pod(pod, manifest, life)
+                self._add_pod(pod, manifest, life, disruptions.get(pod.uid))
         self._add_owners(kept)
         self._node_manifests.add_to(self._history.nodes)
         warn_of_pods(record, kept, unmatched, has_snapshot=self._has_snapshot)
         if self._has_snapshot:
-            warn_of_nodes(record, self._node_manifests.copied, self._node_manifests.unmatched)
+            warn_of_nodes(record, self._node_manifests.guesses)
+        warn_of_types(record, self._node_manifests.guesses)
         warn_of_metrics(record, self._metrics, kept, unmatched)
         if gaps := self._coverage.gaps:
             record.warn("recording-gaps", gap_warning("the scrapes have", gaps), count=len(gaps))
@@ -184,7 +188,8 @@ class _HistoryOfSeries:
             return self._created(pod)
         return pod.scheduled or pod.started
 
-    def _life(self, pod: SeenPod, *, restarts: bool) -> _Life:
+    def _life(self, pod: SeenPod) -> Life:
+        restarts = self._pod_manifests.restart_policy(pod) == "Always"
         created = self._created(pod)
         bound = self._bound(pod)
         half = self._coverage.interval_s / 2
@@ -193,10 +198,15 @@ class _HistoryOfSeries:
             phase = SUCCEEDED
         if phase:
             end = pod.completed or min(pod.first_seen_ended, self._coverage.end) - half
-            return _Life(created, bound, max(end, bound or created), phase)
+            end = max(end, bound or created)
+            # The containers of a service end only when they are stopped. A pod that lingered was not deleted then.
+            is_stopped = restarts or (phase == FAILED and pod.deadline is not None)
+            if is_stopped and pod.last_seen < end + self._coverage.interval_s:
+                return Life(created, bound, end, phase, min(self._stopped_after(pod), end))
+            return Life(created, bound, end, phase)
         last_seen = max(pod.last_seen, bound or created)
         if self._coverage.is_last(last_seen):
-            return _Life(created, bound, None, "")
+            return Life(created, bound, None, "")
         end = last_seen + half
         if pod.deadline is not None and pod.deadline > last_seen:
             end = min(end, (last_seen + pod.deadline) / 2)
@@ -204,7 +214,16 @@ class _HistoryOfSeries:
         job = self._job_of.get(pod.uid)
         is_replaced = job is not None and job.newest_pod > last_seen
         is_deleted = restarts or bound is None or pod.deadline is not None or is_replaced
-        return _Life(created, bound, end, "" if is_deleted else SUCCEEDED)
+        if is_deleted:
+            return Life(created, bound, end, "", self._stopped_after(pod))
+        return Life(created, bound, end, SUCCEEDED)
+
+    def _stopped_after(self, pod: SeenPod) -> float:
+        """Return the earliest time at which the deletion of a pod may have begun."""
+        if DELETIONS in self._metrics:
+            return min(pod.first_seen_deleted - self._coverage.interval_s, pod.last_seen)
+        grace_s = self._pod_manifests.example_field(pod, "terminationGracePeriodSeconds")
+        return pod.last_seen - float(grace_s or _DEFAULT_GRACE_S)
 
     def _find_jobs(self, pods: Sequence[SeenPod]) -> None:
         """Tell apart the Jobs of one name, whose series have no uid: the pods of the earlier one are gone."""
@@ -224,7 +243,7 @@ class _HistoryOfSeries:
 
     # -- objects ----------------------------------------------------------------------------------------------
 
-    def _infer_tolerations(self, pod: SeenPod, manifest: Json, life: _Life) -> None:
+    def _infer_tolerations(self, pod: SeenPod, manifest: Json, life: Life) -> None:
         """Without the metric, a pod tolerates at least the taints that would have kept it off its node."""
         if "kube_pod_tolerations" not in self._metrics and life.bound is not None:
             taints = [
@@ -232,7 +251,7 @@ class _HistoryOfSeries:
             ]
             manifest["spec"]["tolerations"] = [{"key": taint.key, "operator": "Exists"} for taint in taints]
 
-    def _add_pod(self, pod: SeenPod, manifest: Json, life: _Life) -> None:
+    def _add_pod(self, pod: SeenPod, manifest: Json, life: Life, disruption: Disruption | None) -> None:
         history = self._history
         metadata = manifest["metadata"]
         metadata["creationTimestamp"] = unix_timestamp(life.created, micro=True)
@@ -251,17 +270,31 @@ class _HistoryOfSeries:
         identity = {"metadata": {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}}
         if life.bound is not None:
             history.bind_pod(life.bound, identity, pod.node)
-            self._node_manifests.note_pod(pod.node, manifest["spec"])
-        if life.end is None:
+            self._node_manifests.note_pod(pod.node, manifest, pod.last_seen)
+        self._end_pod(pod, identity, life, disruption)
+
+    def _end_pod(self, pod: SeenPod, identity: Json, life: Life, disruption: Disruption | None) -> None:
+        end = life.end
+        if end is None:
             return
+        reason = pod.disruption
+        # Its deletion may have begun right after its last scrape, and its replacement too.
+        stopped = min(pod.last_seen, end)
+        if disruption is not None:
+            reason = disruption.reason
+            stopped = min(stopped, disruption.replaced)
+            if not life.phase:  # it was there until it was replaced
+                end = max(end, min(disruption.replaced, self._coverage.scrape_after(pod.last_seen) - RESOLUTION_S))
+        if reason == EVICTED and not pod.disruption:
+            self._history.record.changes["taken as evicted: deleted from a node that was drained, and replaced"] += 1
+            self._node_manifests.note_drain(pod.node, stopped)
         status: Json = {}
-        if pod.disruption:
-            status["conditions"] = [{"type": DISRUPTION_TARGET, "status": "True", "reason": pod.disruption}]
+        if reason:
+            status["conditions"] = [{"type": DISRUPTION_TARGET, "status": "True", "reason": reason}]
         is_stopped = pod.deadline is not None and life.phase == FAILED
-        if not life.phase or is_stopped:
-            # Its deletion may have begun right after its last scrape, and its replacement too.
-            history.update_pod(min(pod.last_seen, life.end), {**identity, "status": status}, is_deletion=True)
-        history.update_pod(life.end, {**identity, "status": {**status, "phase": life.phase or FAILED}})
+        if not life.phase or is_stopped or disruption is not None:
+            self._history.update_pod(stopped, {**identity, "status": status}, is_deletion=True)
+        self._history.update_pod(end, {**identity, "status": {**status, "phase": life.phase or FAILED}})
 
     def _add_owners(self, pods: Sequence[SeenPod]) -> None:
         """Add the ReplicaSets that are gone, and the Jobs. A Job arrives with its first pod."""

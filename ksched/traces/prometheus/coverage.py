@@ -16,11 +16,11 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import groupby, pairwise
 
-from ksched.common import nouns
 from ksched.common.times import parse_duration, unix_timestamp
 from ksched.errors import InputError
 from ksched.traces.kubernetes.cluster_record import seconds
-from ksched.traces.prometheus.queries import Labels, Queries, Span
+from ksched.traces.prometheus.exporters import require_one_cluster
+from ksched.traces.prometheus.queries import Queries, Span
 from ksched.units import SECOND
 
 _HOUR_S = 3600
@@ -29,9 +29,6 @@ DEFAULT_DAYS = 7
 _SEARCHED_DAYS = 400
 _USUAL_INTERVAL_S = 60
 _PODS = "kube_pod_info{$selected}"
-_OWN_LABELS = "uid,namespace,pod,node,host_ip,pod_ip,created_by_kind,created_by_name,priority_class,host_network"
-_TARGETS = f"count without ({_OWN_LABELS},exported_namespace,exported_pod,exported_node) "
-_TARGETS += f"(count_over_time({_PODS}[$range]))"
 _ANY = f"count(count_over_time({_PODS}[$range]))"
 
 
@@ -64,6 +61,11 @@ class Coverage:
         """Return the time of the scrape in the step that ends at a time."""
         known = self.scrapes[max(bisect_right(self.scrapes, step) - 1, 0)]
         return round(step - (step - known) % self.interval_s, 3)
+
+    def scrape_after(self, scrape: float) -> float:
+        """Return the time of the next scrape."""
+        due = scrape + self.interval_s
+        return next((until for since, until in self.gaps if since + self.interval_s / 2 < due < until), due)
 
     def is_first(self, scrape: float) -> bool:
         """Return whether an object that was first seen at this time was there from the start."""
@@ -112,12 +114,9 @@ def find_coverage(queries: Queries, since: str | None, until: str | None) -> Cov
     queries.set_step(interval_s)
     if is_movable:
         begin -= end - max(_steps_with_pods(queries, Span(recent.begin, recent.end + interval_s)), default=end)
-    steps: list[int] = []
-    targets: list[Labels] = []
-    for piece in Span(begin - 1, recent.end + interval_s).pieces():
-        targets += [labels for labels, _ in queries.over(_TARGETS, piece)]
-        _require_one_cluster(queries, targets)
-        steps += _steps_with_pods(queries, piece)
+    surveyed = Span(begin - 1, recent.end + interval_s)
+    require_one_cluster(queries, surveyed)
+    steps = [step for piece in surveyed.pieces() for step in _steps_with_pods(queries, piece)]
     steps = [step for step in steps if step <= now] or steps  # the current step may lack some exporters yet
     firsts = [next(own) for _, own in groupby(steps, key=lambda step: step // _HOUR_S)]
     whole = Coverage(Span(begin, end), interval_s, tuple(_scrape_at(queries, step) for step in firsts))
@@ -188,14 +187,6 @@ def _steps_with_pods(queries: Queries, span: Span) -> list[int]:
 def _scrape_at(queries: Queries, moment: float) -> float:
     """Return the time of the last scrape until a moment."""
     return next((value for _, value in queries.at(f"max(timestamp({_PODS}))", moment)), moment)
-
-
-def _require_one_cluster(queries: Queries, targets: list[Labels]) -> None:
-    for name in sorted({name for labels in targets for name in labels if "cluster" in name.lower()}):
-        values = sorted({labels[name] for labels in targets if name in labels})
-        if len(values) > 1:
-            message = f"has {len(values):,} clusters: {nouns.first_of(values, 10)}"
-            raise InputError(message, where=queries.address, hint=f"choose one, such as --select {name}={values[0]}")
 
 
 def _no_pods(queries: Queries, span: Span) -> InputError:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
 
 from ksched.common import nouns
 from ksched.traces.kubernetes.cluster_record import ClusterRecord
@@ -12,6 +13,26 @@ from ksched.traces.prometheus.pod_series import REQUESTS, SeenPod
 
 _NAMED = 3
 _OF_SPECS = "affinities, spread constraints, host ports, volumes and pod-level requests"
+
+
+@dataclass
+class NodeGuesses:
+    """The names of the nodes that the snapshot lacks, by what was guessed of them.
+
+    Attributes:
+        copied: Those that got the labels of a node of their size and purpose.
+        unmatched: The others.
+        capacity: The CPU of every node, times the length of its life.
+        has_types: Whether any node has an instance type.
+    """
+
+    copied: list[str] = field(default_factory=list)
+    unmatched: list[str] = field(default_factory=list)
+    of_type: list[str] = field(default_factory=list)
+    without_type: list[str] = field(default_factory=list)
+    of_capacity_type: list[str] = field(default_factory=list)
+    capacity: dict[str, float] = field(default_factory=dict)
+    has_types: bool = False
 
 
 def warn_of_pods(
@@ -39,19 +60,43 @@ def warn_of_pods(
         record.warn("no-submissions", text, hint="use `ksched record`")
 
 
-def warn_of_nodes(record: ClusterRecord, copied: Sequence[str], unmatched: Sequence[str]) -> None:
+def warn_of_nodes(record: ClusterRecord, guesses: NodeGuesses) -> None:
     """Count the nodes that the snapshot lacks."""
-    if copied:
+    if copied := guesses.copied:
         text = (
             f"nodes that are not in the snapshot ({len(copied):,}, such as {copied[0]}) get the labels of similar ones"
         )
         record.warn("copied-nodes", text, count=len(copied), names=copied)
-    if unmatched:
+    if unmatched := guesses.unmatched:
         text = (
             f"nodes that resemble none in the snapshot ({len(unmatched):,}, such as {unmatched[0]}) have only the "
-            "labels that the series show or their pods selected"
+            "labels that the series show, that their pods required, or that nodes of other sizes or pools suggest"
         )
         record.warn("unmatched-nodes", text, count=len(unmatched), names=unmatched)
+
+
+def warn_of_types(record: ClusterRecord, guesses: NodeGuesses) -> None:
+    """State the share of the capacity whose price rests on a guess."""
+    total = sum(guesses.capacity.values())
+    if not (guesses.has_types and total):
+        return
+    subjects = {
+        "the instance type is a guess": guesses.of_type,
+        "the instance type is unknown": guesses.without_type,
+        "spot or on-demand is a guess": guesses.of_capacity_type,
+    }
+    parts = []
+    for subject, names in subjects.items():
+        if names:
+            share = sum(guesses.capacity[name] for name in names) / total
+            parts.append(f"{subject} for {share:.1%} of the core-hours ({nouns.count(len(names), 'node', ',')})")
+    if parts:
+        names = sorted({name for own in subjects.values() for name in own})
+        text = (
+            f"{'; '.join(parts)}. To keep the labels of nodes that leave, start kube-state-metrics with "
+            "--metric-labels-allowlist=nodes=[*], or scrape Karpenter's metrics"
+        )
+        record.warn("guessed-instance-types", text, count=len(names), names=names)
 
 
 def warn_of_metrics(

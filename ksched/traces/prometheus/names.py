@@ -7,15 +7,33 @@ from collections.abc import Iterable, Mapping
 
 from ksched.objects.gpu import GPU_RESOURCES, MODEL_LABELS
 from ksched.objects.resources import shown
+from ksched.objects.wellknown import ARCH_LABEL, INSTANCE_TYPE_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.traces.kubernetes.reduction import Json, at, selected_labels
 from ksched.traces.kubernetes.vendor_labels import POOL_LABELS
 
+NODE_POOL_LABEL = "karpenter.sh/nodepool"
+CAPACITY_TYPE_LABEL = "karpenter.sh/capacity-type"
+OS_LABEL = "kubernetes.io/os"
+_OF_KARPENTER = (
+    NODE_POOL_LABEL,
+    CAPACITY_TYPE_LABEL,
+    INSTANCE_TYPE_LABEL,
+    ZONE_LABEL,
+    REGION_LABEL,
+    ARCH_LABEL,
+    OS_LABEL,
+)
+_OF_ITS_PROVIDERS = re.compile(r"(karpenter\.[\w.]+|eks\.amazonaws\.com)/(instance|sku)-.+|topology\.k8s\.aws/zone-id")
 _DOMAIN = re.compile(r"(.+?_(?:com|io|net|org|ai|dev|sh|aws))_(.+)")
 _WELL_KNOWN = (*GPU_RESOURCES, *MODEL_LABELS, *POOL_LABELS)
 
 
 class Names:
-    """The names that a snapshot uses. Others are guessed, and in the same way for nodes and for pods."""
+    """The names that a snapshot uses. Others are guessed, and in the same way for nodes and for pods.
+
+    Attributes:
+        of_karpenter: The labels of nodes, by their names in Karpenter's series (pkg/controllers/metrics/node).
+    """
 
     def __init__(self, snapshot: Iterable[Json]) -> None:
         names: set[str] = set()
@@ -25,6 +43,8 @@ class Names:
             names.update(key for key, _ in selected_labels(manifest))
             for container in at(manifest, "spec.containers") or ():
                 names.update(at(container, "resources.requests") or ())
+        keys = (*filter(_OF_ITS_PROVIDERS.fullmatch, sorted(names)), *_OF_KARPENTER)
+        self.of_karpenter = {re.sub(r"\W", "_", key.partition("/")[2]).lower(): key for key in keys}
         self._originals = {}
         for name in (*_WELL_KNOWN, *sorted(names)):
             as_resource = re.sub(r"[^A-Za-z0-9_]", "_", name)

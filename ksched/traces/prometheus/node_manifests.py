@@ -1,50 +1,44 @@
 """Build the states of the nodes in the series, and add them to a history.
 
-Sizes and taints come from the series. Labels come from the snapshot. A node that is gone gets those of a similar
-node, corrected by what is known of it: the series' labels, if the exporter has any, and the selectors of its pods.
+Sizes and taints come from the series. Labels come from the snapshot, or from ``gone_nodes`` if it lacks the node.
 """
 
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Hashable, Iterator, Mapping, Sequence
-from zlib import crc32
+from collections.abc import Iterator, Mapping, Sequence
 
 from ksched.objects import Node, Quantity
-from ksched.objects.gpu import GPU_RESOURCES
-from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.objects.protection import KARPENTER_TAINT, REMOVAL_TAINTS
+from ksched.objects.wellknown import HOSTNAME_LABEL, INSTANCE_TYPE_LABEL
 from ksched.traces.kubernetes.node_history import NodeHistory
 from ksched.traces.kubernetes.reduction import Json, at
 from ksched.traces.nodes import CORDON_TAINT
-from ksched.traces.pools import SIZE_TOLERANCE, is_passing_taint, lasting_taints
+from ksched.traces.pools import is_passing_taint, lasting_taints
 from ksched.traces.prometheus.coverage import Coverage
-from ksched.traces.prometheus.names import Names
+from ksched.traces.prometheus.gone_nodes import GoneNodes, Machine, Size
+from ksched.traces.prometheus.label_evidence import PodSelectors, Selector
+from ksched.traces.prometheus.losses import NodeGuesses
+from ksched.traces.prometheus.names import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL, Names
 from ksched.traces.prometheus.node_series import TAINTS, NodeSeries, Period, SeenNode, Taint
 
 
 class NodeManifests:
-    """Joins the nodes of ``series`` with a snapshot.
-
-    Attributes:
-        copied: The nodes that got the labels of a similar one.
-        unmatched: Those for which the snapshot has no similar one.
-    """
+    """Joins the nodes of ``series`` with a snapshot, and notes what it had to guess in ``guesses``."""
 
     def __init__(self, series: NodeSeries, snapshot: Sequence[Json], names: Names, coverage: Coverage) -> None:
-        self.copied: list[str] = []
-        self.unmatched: list[str] = []
+        self.guesses = NodeGuesses()
         self._series = series
         self._names = names
         self._coverage = coverage
         nodes = {manifest["metadata"]["name"]: manifest for manifest in snapshot if manifest["kind"] == "Node"}
         self._snapshot = dict(sorted(nodes.items()))
-        self._selected: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        self._by_size: defaultdict[Hashable, list[str]] = defaultdict(list)
-        for name, manifest in self._snapshot.items():
-            self._by_size[_size(_allocatable(manifest))].append(name)
-        self._similar: dict[Hashable, list[str]] = {}
+        self._gone = GoneNodes([_machine(manifest) for manifest in self._snapshot.values()])
+        self._pod_selectors = PodSelectors(snapshot)
+        self._selectors: defaultdict[str, dict[Selector, None]] = defaultdict(dict)
+        self._evictions: defaultdict[str, list[float]] = defaultdict(list)
+        self._removal_keys = {taint.key for node in series.nodes.values() for taint in node.taints} & {*REMOVAL_TAINTS}
 
     def lasting_taints(self, name: str) -> list[Taint]:
         """List the taints that describe a node's purpose, and not its state."""
@@ -56,17 +50,14 @@ class NodeManifests:
         kept = (taint for taint, periods in node.taints.items() if periods[-1].last >= node.lives[-1].last)
         return sorted(taint for taint in kept if not is_passing_taint({"key": taint.key}))
 
-    def note_pod(self, name: str, spec: Json) -> None:
+    def note_pod(self, name: str, pod: Json, last_seen: float) -> None:
         """Note that a node had the labels that a pod on it requires."""
-        if name in self._snapshot:
-            return
-        self._selected[name] |= spec.get("nodeSelector") or {}
-        path = "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms"
-        terms = at(spec, path) or []
-        if len(terms) == 1:
-            for need in terms[0].get("matchExpressions") or ():
-                if need.get("operator") == "In" and len(need.get("values") or ()) == 1:
-                    self._selected[name][need["key"]] = need["values"][0]
+        if name not in self._snapshot:
+            self._selectors[name] |= dict.fromkeys(self._pod_selectors.of(pod, last_seen))
+
+    def note_drain(self, name: str, time: float) -> None:
+        """Note that a drain had begun to evict a node's pods."""
+        self._evictions[name].append(time)
 
     def add_to(self, history: NodeHistory) -> None:
         """Add all nodes. If the series have none, those of the snapshot exist throughout."""
@@ -79,6 +70,7 @@ class NodeManifests:
             if manifest is not None:
                 for life in node.lives:
                     self._add_life(history, manifest, node, life)
+                self._weigh(manifest, node)
 
     def _manifest(self, name: str, node: SeenNode) -> Json | None:
         """Build a node with the taints that it always had. Return None if its size is unknown."""
@@ -87,17 +79,12 @@ class NodeManifests:
         allocatable = allocatable or self._names.quantities(node.capacity)
         if not allocatable:
             return None
-        labels = self._names.labels(node.labels.items()) | node.known_labels | self._selected[name]
-        example = known or self._similar_node(name, allocatable, labels)
-        if known is not None:
-            labels |= at(known, "metadata.labels") or {}
-        elif example is not None:
-            self.copied.append(name)
-            inherited = at(example, "metadata.labels") or {}
-            own_names = (example["metadata"]["name"], inherited.get(HOSTNAME_LABEL))
-            labels = {key: name if value in own_names else value for key, value in inherited.items()} | labels
+        labels = self._names.labels(node.labels.items()) | node.known_labels
+        example = known
+        if known is None:
+            labels, example = self._complete(name, Size.of(allocatable), labels)
         else:
-            self.unmatched.append(name)
+            labels |= at(known, "metadata.labels") or {}
         labels.setdefault(HOSTNAME_LABEL, name)
         taints = _lasting_taints(example) if example is not None and TAINTS not in self._series.metrics else []
         # A resource that the exporter does not report, such as the disk, keeps the example's amount.
@@ -107,36 +94,28 @@ class NodeManifests:
         metadata = {"name": name, "labels": labels, "annotations": at(known, "metadata.annotations")}
         return {"kind": "Node", "metadata": metadata, "spec": _spec(taints), "status": status}
 
-    def _similar_node(self, name: str, allocatable: Mapping[str, str], labels: Mapping[str, str]) -> Json | None:
-        """Choose a node of the same size and purpose. Names tell pools and zones apart, so a similar name is best."""
-        taints = self.lasting_taints(name)
-        memory = _amount(allocatable, "memory")
-        labels = {key: value for key, value in labels.items() if value != name and key != HOSTNAME_LABEL}
-        key = _size(allocatable), memory, tuple(taints), tuple(sorted(labels.items()))
-        if key not in self._similar:
-            self._similar[key] = self._best_matches(self._by_size[key[0]], memory, taints, labels)
-        names = self._similar[key]
-        if not names:
-            return None
-        position = bisect_left(names, name)
-        neighbours = names[max(position - 1, 0) : position + 1]
-        prefix = name
-        while not any(other.startswith(prefix) for other in neighbours):
-            prefix = prefix[:-1]
-        closest = names[bisect_left(names, prefix) : bisect_left(names, prefix + "\x7f")]
-        return self._snapshot[closest[crc32(name.encode()) % len(closest)]]
+    def _complete(self, name: str, size: Size, labels: Mapping[str, str]) -> tuple[dict[str, str], Json | None]:
+        """Return all labels of a node that is gone, and a node of its size and purpose."""
+        taints = tuple(self.lasting_taints(name)) if TAINTS in self._series.metrics else None
+        absent = sorted(self._series.nodes[name].absent_labels)
+        completion = self._gone.complete(Machine(name, size, labels, taints), self._selectors[name], absent)
+        if INSTANCE_TYPE_LABEL not in completion.labels:
+            self.guesses.without_type.append(name)
+        elif INSTANCE_TYPE_LABEL in completion.uncertain:
+            self.guesses.of_type.append(name)
+        if CAPACITY_TYPE_LABEL in completion.labels and CAPACITY_TYPE_LABEL in completion.uncertain:
+            self.guesses.of_capacity_type.append(name)
+        if completion.twin is None:
+            self.guesses.unmatched.append(name)
+            return completion.labels, None
+        self.guesses.copied.append(name)
+        return completion.labels, self._snapshot[completion.twin]
 
-    def _best_matches(self, names: list[str], memory: int, taints: list[Taint], labels: Mapping[str, str]) -> list[str]:
-        """Of the nodes with this memory and these taints, list those that have most of the labels."""
-        by_agreement = defaultdict(list)
-        for name in names:
-            manifest = self._snapshot[name]
-            if not math.isclose(_amount(_allocatable(manifest), "memory"), memory, rel_tol=SIZE_TOLERANCE):
-                continue
-            if TAINTS in self._series.metrics and _lasting_taints(manifest) != taints:
-                continue
-            by_agreement[len(labels.items() & (at(manifest, "metadata.labels") or {}).items())].append(name)
-        return by_agreement[max(by_agreement, default=0)]
+    def _weigh(self, manifest: Json, node: SeenNode) -> None:
+        cpu_milli = Quantity.parse(_allocatable(manifest).get("cpu", "0")).milli_value()
+        seconds = sum(life.last - life.first + self._coverage.interval_s for life in node.lives)
+        self.guesses.capacity[manifest["metadata"]["name"]] = cpu_milli * seconds
+        self.guesses.has_types |= INSTANCE_TYPE_LABEL in manifest["metadata"]["labels"]
 
     def _add_life(self, history: NodeHistory, manifest: Json, node: SeenNode, life: Period) -> None:
         coverage = self._coverage
@@ -146,7 +125,11 @@ class NodeManifests:
             joined = life.first - coverage.interval_s / 2
         if joined is not None and joined <= coverage.begin:
             joined = None
-        for time, taints in self._taint_changes(node, life):
+        changes = list(self._taint_changes(node, life))
+        if removal := self._unseen_removal(manifest, node, life):
+            last_change, taints = changes[-1]
+            changes.append((max(removal[0], last_change or life.first), [*taints, removal[1]]))
+        for time, taints in changes:
             spec = _spec(taints)
             spec["taints"] += manifest["spec"]["taints"]
             if time is None:
@@ -156,6 +139,21 @@ class NodeManifests:
         if not coverage.is_last(life.last):
             # The pods that vanished with it end half an interval earlier. Only pods that outlast a node prove a crash.
             history.delete(min(life.last + coverage.interval_s, coverage.end), manifest["metadata"]["name"])
+
+    def _unseen_removal(self, manifest: Json, node: SeenNode, life: Period) -> tuple[float, Taint] | None:
+        """Return when and how an autoscaler closed a node, if its drain was inferred and no scrape shows that."""
+        closures = node.periods_of([CORDON_TAINT, *REMOVAL_TAINTS])
+        ends = [period.last + self._coverage.interval_s for period in closures if period.first <= life.last]
+        reopened = max([life.first, *ends])
+        if self._coverage.is_last(life.last) or reopened > life.last:
+            return None
+        times = [time for time in self._evictions[manifest["metadata"]["name"]] if reopened <= time <= life.last]
+        key = min(self._removal_keys, default=None)
+        if NODE_POOL_LABEL in manifest["metadata"]["labels"]:
+            key = KARPENTER_TAINT
+        if not times or key is None:
+            return None
+        return min(times), Taint(key, "", "NoSchedule")
 
     def _taint_changes(self, node: SeenNode, life: Period) -> Iterator[tuple[float | None, list[Taint]]]:
         """Yield the taints in a node's first scrape, without a time, and those after each change."""
@@ -171,13 +169,9 @@ def _allocatable(node: Json | None) -> dict[str, str]:
     return dict(at(node, "status.allocatable") or at(node, "status.capacity") or {})
 
 
-def _amount(allocatable: Mapping[str, str], resource: str) -> int:
-    return Quantity.parse(allocatable.get(resource, "0")).milli_value()
-
-
-def _size(allocatable: Mapping[str, str]) -> tuple[int, ...]:
-    """Return the amounts that are exactly equal on equal machines."""
-    return tuple(_amount(allocatable, resource) for resource in ("cpu", *GPU_RESOURCES))
+def _machine(node: Json) -> Machine:
+    labels = at(node, "metadata.labels") or {}
+    return Machine(node["metadata"]["name"], Size.of(_allocatable(node)), labels, tuple(_lasting_taints(node)))
 
 
 def _lasting_taints(node: Json) -> list[Taint]:

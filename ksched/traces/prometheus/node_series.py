@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ksched.objects.wellknown import ZONE_LABEL
 from ksched.traces.nodes import CORDON_TAINT, NOT_READY_TAINT
 from ksched.traces.prometheus.coverage import Coverage
+from ksched.traces.prometheus.names import NODE_POOL_LABEL, Names
 from ksched.traces.prometheus.pod_series import prefixed_labels
 from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
 
@@ -71,6 +72,7 @@ class SeenNode:
     Attributes:
         creations: When nodes of this name were created.
         known_labels: Those that other metrics give away, with their real names.
+        absent_labels: Those that the series would have shown, with their real names.
         lives: When it existed.
     """
 
@@ -78,20 +80,30 @@ class SeenNode:
     capacity: dict[str, float] = field(default_factory=dict)
     labels: dict[str, str] = field(default_factory=dict)
     known_labels: dict[str, str] = field(default_factory=dict)
+    absent_labels: set[str] = field(default_factory=set)
     kubelet_version: str = ""
     creations: set[float] = field(default_factory=set)
     lives: list[Period] = field(default_factory=list)
     taints: defaultdict[Taint, list[Period]] = field(default_factory=lambda: defaultdict(list))
 
+    def life_at(self, time: float) -> Period | None:
+        """Return the last life that had begun at a time."""
+        return max((life for life in self.lives if life.first <= time), default=None)
+
+    def periods_of(self, keys: Collection[str]) -> list[Period]:
+        """List the periods of the taints with these keys."""
+        return [period for taint, periods in self.taints.items() if taint.key in keys for period in periods]
+
 
 class NodeSeries:
     """The nodes of a cluster, read one piece of time after the other. ``metrics`` are those that had samples."""
 
-    def __init__(self, queries: Queries, coverage: Coverage) -> None:
+    def __init__(self, queries: Queries, coverage: Coverage, names: Names) -> None:
         self.nodes: defaultdict[str, SeenNode] = defaultdict(SeenNode)
         self.metrics: set[str] = set()
         self._queries = queries
         self._coverage = coverage
+        self._names = names
         self._edges: defaultdict[tuple[str, Taint | None, str], set[tuple[float, bool]]] = defaultdict(set)
         """By node, taint and metric, the times of the samples that begin a period (False) or end one (True)."""
 
@@ -107,6 +119,7 @@ class NodeSeries:
             for node, _, value in self._rows("kube_node_created", query, span):
                 node.creations.add(value)
         self._read_labels(span)
+        self._read_karpenter_labels(span)
         for signal in _SIGNALS:
             now = signal.query()
             before = signal.query("offset $step")
@@ -137,10 +150,13 @@ class NodeSeries:
             yield self.nodes[own_label(labels, "node")], labels, value
 
     def _read_labels(self, span: Span) -> None:
-        for node, labels, _ in self._rows(
-            "kube_node_labels", "max_over_time(kube_node_labels{$selected}[$range])", span
-        ):
-            node.labels |= prefixed_labels(labels, "label_")
+        rows = self._rows("kube_node_labels", "max_over_time(kube_node_labels{$selected}[$range])", span)
+        labelled = [(node, prefixed_labels(labels, "label_")) for node, labels, _ in rows]
+        exported = {name for _, labels in labelled for name in labels}
+        for node, labels in labelled:
+            if labels:
+                node.labels |= labels
+                node.absent_labels.update(map(self._names.original, exported - labels.keys()))
         query = f"max by ({_NODE},role) (max_over_time(kube_node_role{{$selected}}[$range]))"
         for node, labels, _ in self._rows("kube_node_role", query, span):
             if role := labels.get("role"):
@@ -150,6 +166,22 @@ class NodeSeries:
             node.kubelet_version = labels.get("kubelet_version", "")
             if match := _ZONE_IN_PROVIDER_ID.match(labels.get("provider_id", "")):
                 node.known_labels[ZONE_LABEL] = match[1]
+
+    def _read_karpenter_labels(self, span: Span) -> None:
+        """Karpenter exports the well-known labels of all nodes, including those that it does not manage."""
+        keys = self._names.of_karpenter
+        grouping = ",".join(f"{name},exported_{name}" for name in ("node_name", *keys))
+        series = 'karpenter_nodes_allocatable{resource_type="cpu",$selected}'
+        answer = self._queries.over(f"max by ({grouping}) (max_over_time({series}[$range]))", span)
+        rows = sorted((labels for labels, _ in answer), key=lambda labels: sorted(labels.items()))
+        has_pools = any(own_label(labels, "nodepool") for labels in rows)
+        for labels in rows:
+            node = self.nodes[own_label(labels, "node_name")]
+            for name, key in keys.items():
+                if value := own_label(labels, name):
+                    node.known_labels[key] = self._queries.spelling.value(key, value)
+            if has_pools and not own_label(labels, "nodepool"):
+                node.absent_labels.add(NODE_POOL_LABEL)
 
     def _add_edges(self, signal: _Signal, labels: Labels, steps: Iterable[float], *, is_end: bool) -> None:
         self.metrics.add(signal.metric)

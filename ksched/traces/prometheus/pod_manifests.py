@@ -125,6 +125,18 @@ class PodManifests:
                 return example
         return None
 
+    def example_field(self, pod: SeenPod, field: str) -> Any:
+        """Return a field of the spec of a pod's example, or None."""
+        example = self._example(pod)
+        return None if example is None else example.manifest["spec"].get(field)
+
+    def restart_policy(self, pod: SeenPod) -> str:
+        """Return a pod's restart policy. If neither source has it, its owner tells."""
+        if policy := pod.restart_policy or self.example_field(pod, "restartPolicy"):
+            return policy
+        is_service = pod.owner is not None and pod.owner.kind in (*SERVICE_OWNERS, *NODE_BOUND)
+        return "Always" if is_service else "Never"
+
     def manifest(self, pod: SeenPod) -> tuple[Json, bool]:
         """Return a pod as it was created, and whether the snapshot had an example."""
         example = self._example(pod)
@@ -138,8 +150,7 @@ class PodManifests:
         if pod.priority_class and pod.priority_class != spec.get("priorityClassName"):
             spec["priorityClassName"] = pod.priority_class
             spec.pop("priority", None)
-        is_service = pod.owner is not None and pod.owner.kind in (*SERVICE_OWNERS, *NODE_BOUND)
-        spec["restartPolicy"] = pod.restart_policy or spec.get("restartPolicy") or ("Always" if is_service else "Never")
+        spec["restartPolicy"] = self.restart_policy(pod)
         return {"apiVersion": "v1", "kind": "Pod", **manifest}, example is not None
 
     def _from_series(self, pod: SeenPod) -> Json:

@@ -20,6 +20,7 @@ T = TypeVar("T")
 Pairs = tuple[tuple[str, str], ...]
 REQUESTS = "kube_pod_container_resource_requests"
 INIT_REQUESTS = "kube_pod_init_container_resource_requests"
+DELETIONS = "kube_pod_deletion_timestamp"
 _NAMESPACE = "namespace,exported_namespace"
 _CONTAINER = "container,exported_container"
 _INFO = f"{_NAMESPACE},pod,exported_pod,node,exported_node,created_by_kind,created_by_name,priority_class"
@@ -28,7 +29,7 @@ _TIMES = {
     "kube_pod_status_scheduled_time": "scheduled",
     "kube_pod_start_time": "started",
     "kube_pod_completion_time": "completed",
-    "kube_pod_deletion_timestamp": "deadline",
+    DELETIONS: "deadline",
 }
 _OVERHEADS = {"kube_pod_overhead_cpu_cores": "cpu", "kube_pod_overhead_memory_bytes": "memory"}
 _FINAL_PHASES = 'phase=~"Succeeded|Failed",'
@@ -68,7 +69,7 @@ class SeenPod:
     Attributes:
         node: A label that the exporter's own node may have set, so it counts only if the pod was bound.
         completed: When a container ended, even one that restarted.
-        deadline: The end of its grace period, if it was seen being deleted.
+        deadline: The end of its grace period, if it was seen being deleted, first at ``first_seen_deleted``.
         phase: Succeeded or Failed, if it was seen so, first at ``first_seen_ended``.
     """
 
@@ -86,6 +87,7 @@ class SeenPod:
     first_seen: float = math.inf
     last_seen: float = -math.inf
     first_seen_ended: float = math.inf
+    first_seen_deleted: float = math.inf
     phase: str = ""
     disruption: str = ""
     restart_policy: str = ""
@@ -117,7 +119,9 @@ class PodSeries:
 
     def read(self, span: Span) -> None:
         """Add a piece of time."""
+        self._queries.keep_for(())
         pods = self._read_identities(span)
+        self._queries.keep_for(f"{pod.uid} {pod.name} {pod.node}" for pod in pods)
         if not pods:
             return
         self._read_times(span, pods)
@@ -186,6 +190,9 @@ class PodSeries:
         if any(pod.created is None for pod in pods):
             for pod, value in self._extremes("min", seen, span):
                 pod.first_seen = min(pod.first_seen, value)
+        if any(pod.deadline is not None for pod in pods):
+            for pod, value in self._extremes("min", f"{DELETIONS}{{$selected}}", span):
+                pod.first_seen_deleted = min(pod.first_seen_deleted, value)
         if any(pod.phase and pod.completed is None and pod.first_seen_ended > span.begin for pod in pods):
             phase = f"kube_pod_status_phase{{{_FINAL_PHASES}$selected}}"
             for pod, value in self._extremes("min", phase, span):
@@ -196,8 +203,8 @@ class PodSeries:
         return self._of_pods(metric, f"max by (uid,{by}) (max_over_time({metric}{{$selected}}[$range])) > 0", span)
 
     def _extremes(self, function: str, series: str, span: Span) -> Iterator[tuple[SeenPod, float]]:
-        """Yield the first (min) or the last (max) scrape in which a series of a pod was 1."""
-        steps = f"(max by (uid) (max_over_time({series}[$window])) == 1) * time()"
+        """Yield the first (min) or the last (max) scrape in which a series of a pod was positive."""
+        steps = f"(max by (uid) (max_over_time({series}[$window])) > 0) * 0 + time()"
         for pod, _, step in self._of_pods("kube_pod_info", f"{function}_over_time(({steps})[$range:$step])", span):
             yield pod, self._coverage.scrape_in(step)
 

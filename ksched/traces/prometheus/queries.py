@@ -19,7 +19,7 @@ import re
 import shutil
 import time
 import zlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from string import Template
 from typing import Any, NamedTuple
@@ -27,7 +27,8 @@ from typing import Any, NamedTuple
 from ksched.common.files import replacing
 from ksched.common.user_cache import cache_directory
 from ksched.errors import InputError
-from ksched.traces.prometheus.client import Client, QueryTooLarge
+from ksched.traces.prometheus.client import Client, QueryFailed
+from ksched.traces.prometheus.spelling import Spelling
 
 PIECE_S = 6 * 3600
 _SHORTEST_PIECE_S = 60
@@ -36,6 +37,8 @@ _KEPT_S = 24 * 3600
 _MATCHER = re.compile(r"""\s*([A-Za-z_]\w*)\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^,"']*))\s*(?:,|$)""")
 
 Labels = Mapping[str, str]
+_Request = tuple[str, dict[str, str]]
+"""An endpoint with its parameters."""
 
 
 class Span(NamedTuple):
@@ -90,7 +93,8 @@ class Queries:
         resumed: The number of answers that were kept from an earlier attempt.
     """
 
-    def __init__(self, client: Client, selectors: Sequence[str] = ()) -> None:
+    def __init__(self, client: Client, selectors: Sequence[str], spelling: Spelling) -> None:
+        self.spelling = spelling
         self.address = client.address
         self.selected = matchers(selectors)
         self.step_s = 60
@@ -100,7 +104,9 @@ class Queries:
         self._refused: dict[str, int] = {}
         """By query, the shortest time for which it was too large."""
         parent = cache_directory() / "prometheus"
-        self._folder = parent / _digest(client.identity(), self.selected)
+        self._folder = parent / _digest(client.identity(with_token=False), self.selected)
+        self._credentials = client.identity(with_token=True)
+        self._scope = self._credentials
         with suppress(OSError):
             for folder in list(parent.iterdir()):
                 if folder.stat().st_mtime < time.time() - _KEPT_S:
@@ -110,6 +116,13 @@ class Queries:
         """Set the step. Before Prometheus 3, a range includes its start, so two windows could share a sample."""
         self.step_s = step_s
         self._has_closed_ranges = any(count == 3 for _, count in self.at("count_over_time(vector(1)[2s:1s])", 1000))
+
+    def keep_for(self, pods: Iterable[str]) -> None:
+        """Keep the next answers for any attempt that finds these pods, or without pods for one with these credentials.
+
+        A token may choose the tenant. Only the data tell whether a renewed one still leads to the same.
+        """
+        self._scope = _digest(*sorted(pods) or [self._credentials])
 
     def now(self) -> int:
         """Return the server's time."""
@@ -144,42 +157,62 @@ class Queries:
         durations = {"range": f"{range_s}s", "step": f"{self.step_s}s", "window": f"{window_ms}ms"}
         return Template(query).safe_substitute(durations, selected=self.selected)
 
-    def _instant(self, query: str, span: Span) -> Any:
-        return self._kept("query", {"query": self._text(query, span.end - span.begin), "time": str(span.end)})
+    def _instant(self, query: str, span: Span) -> _Request:
+        return "query", {"query": self._text(query, span.end - span.begin), "time": str(span.end)}
 
-    def _range(self, query: str, span: Span) -> Any:
+    def _range(self, query: str, span: Span) -> _Request | None:
         first = span.begin // self.step_s * self.step_s + self.step_s
         if first > span.end:
-            return []
+            return None
         times = {"start": str(first), "end": str(span.end), "step": str(self.step_s)}
-        return self._kept("query_range", {"query": self._text(query, 0), **times})
+        return "query_range", {"query": self._text(query, 0), **times}
 
-    def _divided(self, query: str, span: Span, ask: Callable[[str, Span], Any]) -> Iterator[Any]:
+    def _divided(self, query: str, span: Span, write: Callable[[str, Span], _Request | None]) -> Iterator[Any]:
         """Yield the results for a span, which is halved until the server accepts the parts."""
+        request = write(query, span)
+        if request is None:
+            return
         length = span.end - span.begin
+        if length <= _SHORTEST_PIECE_S:
+            yield self._await_answer(query, request, length)
+            return
         if length < self._refused.get(query, math.inf):
-            try:
-                result = ask(query, span)
-            except QueryTooLarge as error:
-                if length <= _SHORTEST_PIECE_S:
-                    hint = "raise the server's limit, or choose one cluster with --select"
-                    message = f"{error.message}, even for {length} s of data"
-                    raise InputError(message, where=error.where, hint=hint) from None
-                self._refused[query] = length
-            else:
+            result = self._kept(*request)
+            if result is None:
+                # Only a server that answers for a short time, and still not for the whole, has reached a limit.
+                shortest = min(max(_SHORTEST_PIECE_S, self.step_s), length)
+                self._await_answer(query, write(query, Span(span.end - shortest, span.end)) or request, shortest)
+                result = self._kept(*request)
+            if result is not None:
                 yield result
                 return
+            self._refused[query] = length
         for half in span.halves():
-            yield from self._divided(query, half, ask)
+            yield from self._divided(query, half, write)
+
+    def _await_answer(self, query: str, request: _Request, length: int) -> Any:
+        """Send a request that is too short to divide, and wait out an outage."""
+        pauses = self._client.pauses
+        try:
+            result = self._client.get(*request)
+        except QueryFailed as error:
+            message = f"{error.message}, even for {length} s of data"
+            raise InputError(message, where=error.where, hint=error.hint) from None
+        if self._client.pauses > pauses:  # the outage may also explain earlier refusals
+            self._refused.pop(query, None)
+        return result
 
     def _kept(self, endpoint: str, parameters: Mapping[str, str]) -> Any:
-        """Return a kept answer, or else get and keep it. Without a usable cache, nothing is kept."""
-        path = self._folder / f"{_digest(*parameters.values())}.json.gz"
+        """Return a kept answer, or else get it and keep it if the cache is usable. Return None if the query fails."""
+        path = self._folder / f"{_digest(self._scope, *parameters.values())}.json.gz"
         with suppress(OSError, EOFError, ValueError, zlib.error):
             result = json.loads(gzip.decompress(path.read_bytes()))
             self.resumed += 1
             return result
-        result = self._client.get(endpoint, parameters)
+        try:
+            result = self._client.get(endpoint, parameters, is_divisible=True)
+        except QueryFailed:
+            return None
         # An empty answer is cheap, and the data may still arrive.
         if result:
             with suppress(OSError, InputError):
@@ -188,18 +221,23 @@ class Queries:
                     temporary.write_bytes(gzip.compress(json.dumps(result).encode(), compresslevel=1))
         return result
 
+    def _labels(self, result: Any) -> list[dict[str, str]]:
+        labels = [dict(series["metric"]) for series in result]
+        self.spelling.restore(labels)
+        return labels
+
     def _values(self, result: Any) -> Iterator[tuple[Labels, float]]:
         try:
-            rows = [(dict(series["metric"]), float(series["value"][1])) for series in result]
-        except (LookupError, TypeError, ValueError):
+            rows = zip(self._labels(result), [float(series["value"][1]) for series in result], strict=True)
+        except (AttributeError, LookupError, TypeError, ValueError):
             raise self._malformed() from None
         return (row for row in rows if math.isfinite(row[1]))
 
     def _points(self, result: Any) -> Iterator[tuple[Labels, list[tuple[float, float]]]]:
         try:
-            for series in result:
-                yield dict(series["metric"]), [(float(moment), float(value)) for moment, value in series["values"]]
-        except (LookupError, TypeError, ValueError):
+            for labels, series in zip(self._labels(result), result, strict=True):
+                yield labels, [(float(moment), float(value)) for moment, value in series["values"]]
+        except (AttributeError, LookupError, TypeError, ValueError):
             raise self._malformed() from None
 
     def _malformed(self) -> InputError:
