@@ -71,7 +71,7 @@ class ListOfScores:
 
 
 class Amounts:
-    """answers: filter's mask for 'the keep mask' is int64
+    """answers: filter's keep mask is int64
 
     Return a boolean array, such as `nodes.free("cpu") >= pod.request("cpu")`.
     """

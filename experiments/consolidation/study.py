@@ -10,11 +10,11 @@ import statistics
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import altair as alt
 import pandas as pd
 
 import ksched
-from ksched.report import RunTables
+from ksched.report import Figure, RunTables
+from ksched.report.charts.trade_off import Axis, Point, trade_off_figure
 from ksched.report.metrics.registry import all_metrics
 
 SCORE = "MostAllocated"
@@ -79,21 +79,11 @@ def lower_bound(result: ksched.Evaluation) -> float:
     return statistics.fmean(bound.function(RunTables(run)) for run in result.results.finished)
 
 
-def figure(table: pd.DataFrame, bound: float) -> alt.LayerChart:
-    """Plot nodes in use against moves, with the lower bound as a line."""
-    y = alt.Y("nodes:Q", title="Nodes in use per cell, mean", scale=alt.Scale(zero=False, padding=15, nice=False))
-    base = alt.Chart(table).encode(
-        x=alt.X("moves:Q", title="Moves per 100 pods"),
-        y=y,
-        color=alt.Color("mover:N", sort=None, legend=alt.Legend(title=None, orient="top-right")),
-    )
-    points = base.mark_point(filled=True, size=60, opacity=1)
-    labels = base.mark_text(align="left", dx=5, dy=-8).encode(text="label:N")
-    labels = labels.transform_filter(alt.datum.mover == "descheduler")  # a budget equals its moves
-    floor = alt.Chart(pd.DataFrame({"nodes": [bound]})).encode(y=y)
-    floor_label = floor.mark_text(text="lower bound", align="left", x=5, dy=-7, color="gray")
-    layers = (base.mark_line(), points, labels, floor.mark_rule(strokeDash=[4, 4], color="gray"), floor_label)
-    return alt.layer(*layers).properties(width=520, height=300)
+def figure(table: pd.DataFrame, bound: float) -> Figure:
+    """Draw the report's chart of a trade-off, for settings that are separate experiments."""
+    points = [Point(row.mover, row.label, row.moves, row.nodes) for row in table.itertuples()]
+    axes = (Axis("Moves per 100 pods"), Axis("Mean nodes in use per cell"))
+    return trade_off_figure("Nodes in use against moves", points, *axes, bound=bound)
 
 
 def main() -> None:
@@ -105,7 +95,7 @@ def main() -> None:
     table, bound = measure(options.output, options.jobs)
     print(table.round(2).to_string(index=False))
     print(f"lower bound: {bound:.2f}")
-    figure(table, bound).save(options.output / "moves.svg")
+    figure(table, bound).save(options.output / "moves.svg", width=5)
 
 
 if __name__ == "__main__":

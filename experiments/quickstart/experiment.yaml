@@ -5,7 +5,7 @@
 # Every policy keeps kube-scheduler's default filters and adds GpuShare, which places GPU pods device by device.
 name: quickstart
 question: >
-  On a busy cluster of mixed nodes, does packing pods tightly let more of them start at once than spreading them?
+  On a busy cluster of mixed nodes, do jobs wait less if pods are packed tightly than if they are spread?
 baseline: {policy: default}
 # `ksched report` writes the figures as SVG and PDF files when you need them.
 figures: false

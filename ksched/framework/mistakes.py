@@ -228,6 +228,8 @@ def _hint(error: BaseException, method: str) -> str | None:
         if str(error.name).endswith("run_s") and subject == "pod":
             return "no run time is known in advance; where a replay has estimates, they are pod.estimated_run_s"
         close = None if error.name in (CPU, MEMORY, PODS) else nearest(str(error.name), public)
+        if close == "per_taints":  # the closest in spelling, but few scores need it
+            return "did you mean nodes.untolerated_taints(pod)? nodes.per_taints applies a function of your own"
         return f"did you mean {subject}.{close}?" if close else f"resources are read by name: {subject}.{amount}('cpu')"
     if isinstance(error, AttributeError | TypeError) and "'NoneType'" in text:
         return (

@@ -10,7 +10,7 @@ import pytest
 import ksched
 from ksched.inspection.reopen import find_run
 from ksched.inspection.stored_explanation import StoredExplanation
-from ksched.report.analysis.estimates import FEW_BLOCKS
+from ksched.report.analysis.reasons import Reason
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.test_inspection import command
 
@@ -40,7 +40,7 @@ def assert_same_figures(folder, results):
 def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(tmp_path):
     results = shutil.copytree(RESULTS, tmp_path / "results")
     text = " ".join(command("report", results).split())
-    assert "shortest-first" in text and FEW_BLOCKS in text
+    assert "shortest-first" in text and Reason.FEW_BLOCKS in text
     assert "intervals come from" not in text
     verdicts = pd.read_csv(results / "report" / "tables" / "comparison.csv")["verdict"]
     assert set(verdicts) == {"untested", "equal"}

@@ -217,8 +217,9 @@ def _stack_masks(plugin: PluginRecord, result: Any, n: int) -> tuple[Reasons, Bo
     shape = (n,)
     for reason, mask in zip(reasons, masks, strict=True):
         if not isinstance(mask, np.ndarray) or mask.dtype != _BOOL or mask.shape != shape:
-            label = "the keep mask" if isinstance(result, np.ndarray) else reason
-            raise _not_a_mask(plugin, label if isinstance(label, str) else label[0], mask, f"bool[{n}]")
+            if isinstance(result, np.ndarray):
+                raise _not_a_mask(plugin, None, mask, f"bool[{n}]")
+            raise _not_a_mask(plugin, reason if isinstance(reason, str) else reason[0], mask, f"bool[{n}]")
     return reasons, masks[0] if len(masks) == 1 else np.array(masks, dtype=np.bool_)
 
 
@@ -228,11 +229,12 @@ def _tagged_reason(reject: Reject) -> str | tuple[str, bool | Code]:
     return reject.reason if reject.resolvable else (reject.reason, False)
 
 
-def _not_a_mask(plugin: PluginRecord, what: str, mask: Any, expected: str) -> PluginError:
-    """Build the error for ``mask``, which a filter returned for ``what``."""
+def _not_a_mask(plugin: PluginRecord, reason: str | None, mask: Any, expected: str) -> PluginError:
+    """Build the error for a filter's mask: of the nodes to reject for a ``reason``, or else of those to keep."""
+    what = "keep mask" if reason is None else f"mask for {reason!r}"
+    operator = ">=" if reason is None else "<"
     got = f"{mask.dtype}{list(mask.shape)}" if isinstance(mask, np.ndarray) else type(mask).__name__
     return PluginError(
-        f"plugin {plugin.name}: filter's mask for {what!r} is {got}, expected {expected}"
-        f"{line_of(plugin.cls, 'filter')}",
-        hint="one entry per row of the nodes given, e.g. nodes.free('cpu') < pod.request('cpu')",
+        f"plugin {plugin.name}: filter's {what} is {got}, expected {expected}{line_of(plugin.cls, 'filter')}",
+        hint=f"one entry per row of the nodes given, e.g. nodes.free('cpu') {operator} pod.request('cpu')",
     )

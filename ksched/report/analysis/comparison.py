@@ -8,9 +8,10 @@ workload group, metric).
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections.abc import Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
@@ -26,7 +27,6 @@ from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
 from ksched.report.analysis.estimates import (
-    OBJECTIONS,
     Estimate,
     estimate,
     pair_values,
@@ -46,8 +46,10 @@ from ksched.report.analysis.primary import (
     named_primary,
     question_of,
 )
+from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.rules import difference_in_rules
+from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import (
     Gap,
     WorkBySeed,
@@ -66,7 +68,6 @@ from ksched.report.statistics.trace_bootstrap import trace_change
 if TYPE_CHECKING:
     from ksched.report.answer.record import Answer
 
-WITHOUT_SPREAD = (statistics.TIED, statistics.NO_REPLICATION, statistics.SINGLE)
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"
 """The verdict on a significant difference that favours the side that did less work."""
@@ -76,7 +77,7 @@ COLUMNS = [
     "value", "baseline", "diff", "lo", "hi", "relative", "relative_lo", "relative_hi",
     "effect", "rank_biserial", "p", "p_wilcoxon", "p_permutation", "p_holm", "n", "method", "family", "verdict", "note",
     "comparable", "typical", "typical_lo", "typical_hi", "typical_is_relative", "p_typical",
-    "n_better", "n_tied", "n_worse",
+    "n_better", "n_tied", "n_worse", "p_variants",
 ]  # fmt: skip
 PAIR_COLUMNS = ["policy", "workload", "seed", "metric", "part", "value", "baseline", "diff"]
 OVERLAP_COLUMNS = [
@@ -85,8 +86,6 @@ OVERLAP_COLUMNS = [
 ]  # fmt: skip
 KEYS = ["policy", "workload", "metric", "part"]
 
-UNDER_BOTH = "under both"
-"""Marks a row whose difference is over fewer pods than the policies' own values."""
 _COMMON_NOTE = {
     "t_scheduled_us": "scheduled",
     "t_finished_us": "finished",
@@ -111,6 +110,7 @@ class Comparison:
     | ``typical*``, ``p_typical`` | the typical change per replicate, its 95% interval and the verdict's test |
     | ``n_better``, ``n_tied``, ``n_worse`` | the replicates; for a descriptive metric, higher counts as better |
     | ``family``, ``p_holm`` | primary or secondary; ``p_typical`` corrected over the policy's primary metrics |
+    | ``p_variants`` | ``p_typical`` corrected over the variants, if there are several; a verdict needs both |
     | ``comparable`` | false if the verdict is incomparable |
 
     A significant ``verdict`` is better or worse, or higher or lower for a descriptive metric. The others are
@@ -402,6 +402,8 @@ def compare(
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     estimates = _estimates(grid, known, pairs, collected)
+    for variants in variant_sets(grid.cells, results.plan.get("focus", ())):
+        estimates |= _among_variants(variants, known, family, pairs, estimates)
     return Comparison(
         results=results,
         compared=tuple(reference),
@@ -440,7 +442,14 @@ def compare(
     )
 
 
-def change_between(comparison: Comparison, workload: str, key: Key, policy: str, rival: str) -> TypicalChange:
+def has_reason(comparison: Comparison, *reasons: Reason) -> pd.Series[bool]:
+    """Mark the rows of ``frame`` whose estimate has one of some reasons."""
+    keys = zip(*(comparison.frame[name].tolist() for name in KEYS), strict=True)
+    marks = [comparison._estimates[key].reason in reasons for key in keys]
+    return pd.Series(marks, comparison.frame.index, dtype=bool)
+
+
+def change_between(comparison: Comparison, workload: str, key: Key, policy: str, rival: str) -> PairedTest:
     """Estimate the change from a rival to a policy like one from the baseline; undefined if it cannot be tested."""
     metric = comparison.metrics[key[0]]
     replicates = []
@@ -452,20 +461,22 @@ def change_between(comparison: Comparison, workload: str, key: Key, policy: str,
         overall.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
     paired = pd.concat(replicates, axis=1, join="inner", ignore_index=True)
     values, reference = paired.to_numpy(dtype=np.float64).T
+    untested = PairedTest(TypicalChange(), paired)
     grid = comparison._grid
     if grid is not None and workload in grid.resampled:
         objection = trace_objection(grid, comparison._times_by_period, metric, workload, (policy, rival))
         has_own_replays = {comparison.baseline, policy, rival} <= grid.wholes[workload].keys()
         if objection or why_no_bootstrap(grid.replicate(workload)) or not has_own_replays:
-            return TypicalChange()
-        return trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
+            return untested
+        on_trace = trace_change((overall[0], overall[1]), values, reference, relative=metric.unit != "%")
+        return PairedTest(on_trace, paired)
     if grid is not None and workload in grid.continuous | grid.separate:
         obstacle = why_parts_give_no_test(grid, comparison._period_waits, metric, workload, (policy, rival))
         if obstacle or grid.is_tuned(workload, policy) or grid.is_tuned(workload, rival):
-            return TypicalChange()
+            return untested
     if len(paired.drop_duplicates()) < 2:
-        return TypicalChange()
-    return typical_of(metric, values, reference)
+        return untested
+    return PairedTest(typical_of(metric, values, reference), paired)
 
 
 def pairs_and_estimates(
@@ -566,6 +577,31 @@ def _estimates(
     return {key: one for key, one in found.items() if one.found.n}
 
 
+def _among_variants(
+    variants: Sequence[str],
+    known: Mapping[str, Metric],
+    primary: Sequence[Key],
+    pairs: pd.DataFrame,
+    estimates: Mapping[tuple[str, ...], Estimate],
+) -> dict[tuple[str, ...], Estimate]:
+    """Return those estimates of the primary metrics that need a correction for the number of variants, with it."""
+    corrected: dict[tuple[str, ...], Estimate] = {}
+    rows = pairs[pairs["policy"].isin(variants) & pairs["metric"].isin([name for name, _ in primary])]
+    positions: Mapping[Any, Any] = rows.groupby(KEYS, sort=False).indices
+    values = rows.set_index("seed")[["value", "baseline"]]
+    for workload, (name, part) in itertools.product(rows["workload"].unique(), primary):
+        tests = {}
+        for policy in variants:
+            key = (policy, workload, name, part)
+            if key in estimates:
+                tests[policy] = PairedTest(estimates[key].typical, values.take(positions[key]))
+        p_values = corrected_p(known[name], tests)
+        for policy, p in p_values.items():
+            key = (policy, workload, name, part)
+            corrected[key] = replace(estimates[key], p_variants=p, variants=len(p_values))
+    return corrected
+
+
 def _samples(pairs: pd.DataFrame) -> dict[tuple[str, ...], npt.NDArray[np.float64]]:
     """Group the pairs by KEYS, as the policy's values and the baseline's."""
     positions: dict[tuple[str, ...], list[int]] = {}
@@ -652,11 +688,8 @@ def _row(
 ) -> dict[str, Any]:
     policy, workload, _, part = key
     found, typical = result.found, result.typical
-    common = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs), {})
-    if (workload, ALL_WINDOWS, policy) in collected.values:
-        notes = list(_notes(found, found.n, metric, [common[ALL_WINDOWS]] if ALL_WINDOWS in common else None))
-    else:
-        notes = list(_notes(found, len(differences), metric, list(common.values())))
+    is_whole_replay = (workload, ALL_WINDOWS, policy) in collected.values
+    notes = list(_notes(result, found.n if is_whole_replay else len(differences), metric))
     if result.is_contradicted:
         notes.append(f"over all jobs: {change({'unit': metric.unit, **result.whole_row()})}")
     better, worse = (typical.lower, typical.higher) if metric.better == "lower" else (typical.higher, typical.lower)
@@ -666,33 +699,32 @@ def _row(
         **result.as_row(),
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
-        "n": found.n, "method": found.method, "note": "; ".join(filter(None, [result.objection, *notes])),
-        "n_better": better, "n_tied": typical.tied, "n_worse": worse,
+        "n": found.n, "method": found.method, "note": "; ".join(notes),
+        "n_better": better, "n_tied": typical.tied, "n_worse": worse, "p_variants": result.p_variants,
+        "obstacle": result.obstacle, "objection": result.objection,
         "shape": _shape(differences.tolist()), "can_reject": _can_reject(result),
     }  # fmt: skip
 
 
-def _notes(
-    found: statistics.PairedDifference, pairs: int, metric: Metric, common: Sequence[tuple[int, int]] | None
-) -> Iterable[str]:
-    if found.note:
-        yield found.note
-    if found.n < pairs:
-        yield f"not defined in {pairs - found.n} of {pairs} pairs"
-    if common:
-        kept, of = (sum(counts) / len(common) for counts in zip(*common, strict=True))
-        if kept < of:
-            verb = _COMMON_NOTE.get(str(metric.common), f"with {metric.common}")
-            counted = "jobs" if metric.whole_jobs else "pods"
-            yield f"over the {kept:,.0f} of {of:,.0f} {counted} {verb} {UNDER_BOTH}"
+def _notes(result: Estimate, pairs: int, metric: Metric) -> Iterable[str]:
+    for reason in (result.objection, result.obstacle):
+        if reason:
+            yield reason.value
+    if result.found.n < pairs:
+        yield f"not defined in {pairs - result.found.n} of {pairs} pairs"
+    if result.common:
+        compared, total = result.common
+        verb = _COMMON_NOTE.get(str(metric.common), f"with {metric.common}")
+        counted = "jobs" if metric.whole_jobs else "pods"
+        yield f"over the {compared:,.0f} of {total:,.0f} {counted} {verb} under both"
 
 
 def _verdict(row: Mapping[str, Any]) -> str:
-    if row["diff"] == 0 and row["note"].startswith(WITHOUT_SPREAD):
+    if row["diff"] == 0 and row["obstacle"] in WITHOUT_SPREAD:
         return "equal"
     if math.isnan(row["p_holm"]):
         return "untested" if math.isnan(row["p_typical"]) else "exploratory"
-    if row["p_holm"] >= SIGNIFICANT or row["note"].startswith(OBJECTIONS):
+    if row["p_holm"] >= SIGNIFICANT or row["p_variants"] >= SIGNIFICANT or row["objection"]:
         return "undecided"
     up = row["diff"] > 0
     if row["better"] == "none":

@@ -8,32 +8,20 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
+import pandas as pd
 
 from ksched.common.significance import fewest_replicates
 from ksched.report import statistics
 from ksched.report.analysis import periods, unmeasured
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.registry import Metric
 from ksched.report.statistics import samples, trace_bootstrap
 from ksched.report.statistics.samples import Floats
-from ksched.report.statistics.signed_ranks import TypicalChange, typical_change
+from ksched.report.statistics.signed_ranks import TypicalChange, paired_changes, typical_change
 
-WINDOWS = "the windows of one replay are not independent"
-OPPOSITE_MEANS = "the means point the other way"
-OPPOSITE_REPLAY = "the whole replay points the other way"
-NOT_OVERALL = "the jobs that are not measured offset it"
-FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
-TUNED_ON_TRACE = "the policy was tuned on this trace"
-OBJECTIONS = (OPPOSITE_MEANS, OPPOSITE_REPLAY, NOT_OVERALL, FEW_INCIDENTS, TUNED_ON_TRACE)
-"""Why a significant change has no verdict. A row's note begins with the objection."""
-NO_OWN_REPLAY = "the trace itself has no value"
-FEW_USERS = f"the trace has fewer than {trace_bootstrap.PARTS} users"
-FEW_BLOCKS = "these draws of ksched 0.5.0 have too few blocks (run the experiment again)"
-NOT_IN_DRAWS = "no draw repeats the difference"
-NO_INTERVAL = (WINDOWS, NO_OWN_REPLAY, FEW_USERS, FEW_BLOCKS, NOT_IN_DRAWS, periods.CONGESTED, periods.UNTESTED_METRIC)
-"""Why a difference has no interval, however many replicates there are. A row's note begins with the reason."""
 WAIT_OFFSET_S = 1.0
 """Added to a pair of waits of which one is zero, before their ratio is taken."""
 
@@ -47,14 +35,29 @@ class Estimate:
         relative: The same in percent of the baseline, as (estimate, low, high).
         typical: The typical change over independent replicates, or a recorded trace's own. The verdict rests on it.
         whole: The values over all jobs, if the metric leaves some out.
-        objection: One of :data:`OBJECTIONS` if something speaks against the sign of ``typical``.
+        objection: What speaks against the sign of ``typical``, if that is significant.
+        common: The mean number of pods or jobs that are compared, and of all, if some have a value on one side only.
+        p_variants: The p-value after the correction for the number of ``variants``; NaN if it needs none.
     """
 
     found: statistics.PairedDifference
     relative: tuple[float, float, float]
     typical: TypicalChange
     whole: unmeasured.Check | None = None
-    objection: str = ""
+    objection: Reason | None = None
+    common: tuple[float, float] | None = None
+    p_variants: float = math.nan
+    variants: int = 1
+
+    @property
+    def obstacle(self) -> Reason | None:
+        """Why the difference of the means has no interval."""
+        return Reason(self.found.note) if self.found.note else None
+
+    @property
+    def reason(self) -> Reason | None:
+        """The objection, or else the obstacle."""
+        return self.objection or self.obstacle
 
     @property
     def is_contradicted(self) -> bool:
@@ -100,8 +103,20 @@ def pair_values(
 
 def typical_of(metric: Metric, values: Floats, baseline: Floats) -> TypicalChange:
     """Estimate a metric's typical change: a ratio, or for a percentage a difference."""
+    return typical_change(values, baseline, relative=metric.unit != "%", offset=_offset(metric))
+
+
+def changes_of(metric: Metric, pairs: pd.DataFrame) -> tuple[pd.Series[float], bool]:
+    """Return the changes that :func:`typical_of` tests in two columns of values, and whether they are log ratios."""
+    pairs = pairs.dropna()
+    values, baseline = pairs.to_numpy(dtype=np.float64).T
+    changes, is_log_ratio = paired_changes(values, baseline, relative=metric.unit != "%", offset=_offset(metric))
+    return pd.Series(changes, pairs.index), is_log_ratio
+
+
+def _offset(metric: Metric) -> float:
     is_wait = metric.unit == "s" and any(word in metric.name for word in ("wait", "pending"))
-    return typical_change(values, baseline, relative=metric.unit != "%", offset=WAIT_OFFSET_S * is_wait)
+    return WAIT_OFFSET_S * is_wait
 
 
 def estimate(
@@ -122,37 +137,48 @@ def estimate(
 
     if workload in grid.continuous | grid.separate:
         obstacle = why_parts_give_no_test(grid, collected.period_waits, metric, workload, sides)
-        if obstacle == NO_OWN_REPLAY and np.isfinite(values - baseline).any():
+        if obstacle is Reason.NO_OWN_REPLAY and np.isfinite(values - baseline).any():
             on_trace = (float(np.nanmean(values)), float(np.nanmean(baseline)))
         result = replace(_of_one_replay(on_trace, typical, obstacle), whole=over_all_jobs([ALL_WINDOWS]))
-        objection = OPPOSITE_REPLAY if np.sign(result.found.difference) != np.sign(typical.estimate) else ""
+        objection = Reason.OPPOSITE_REPLAY if np.sign(result.found.difference) != np.sign(typical.estimate) else None
         if any(grid.is_tuned(workload, side) for side in sides):
-            objection = TUNED_ON_TRACE
+            objection = Reason.TUNED_ON_TRACE
     elif workload in grid.resampled:
         result = _of_resampled(grid.replicate(workload), metric, on_trace, values, baseline, counts)
         result = replace(result, whole=over_all_jobs([ALL_WINDOWS]))
         objection = trace_objection(grid, collected.times_by_period, metric, workload, sides)
     else:
         found = statistics.paired_difference(values, baseline, key="\0".join(key))
-        if found.note in (statistics.SINGLE, statistics.NO_REPLICATION, statistics.TIED, statistics.NO_PAIRS):
+        if found.note in WITHOUT_SPREAD:
             typical = counts
         result = Estimate(found, statistics.relative_difference(values, baseline), typical, over_all_jobs(seeds))
-        objection = OPPOSITE_MEANS if np.sign(found.difference) != np.sign(typical.estimate) else ""
+        objection = Reason.OPPOSITE_MEANS if np.sign(found.difference) != np.sign(typical.estimate) else None
     if not objection and result.is_contradicted:
-        objection = NOT_OVERALL
+        objection = Reason.NOT_OVERALL
     has_sign = result.typical.low > 0 or result.typical.high < 0
-    return replace(result, objection=objection) if has_sign else result
+    common = _common_counts(collected, metric, workload, policy)
+    return replace(result, objection=objection if has_sign else None, common=common)
 
 
-def _of_one_replay(on_trace: tuple[float, float], typical: TypicalChange, obstacle: str) -> Estimate:
+def _common_counts(collected: Collected, metric: Metric, workload: str, policy: str) -> tuple[float, float] | None:
+    by_pair = collected.common_pods.get((workload, policy, str(metric.common), metric.whole_jobs), {})
+    if (workload, ALL_WINDOWS, policy) in collected.values:
+        by_pair = {pair: counts for pair, counts in by_pair.items() if pair == ALL_WINDOWS}
+    if not by_pair:
+        return None
+    compared, total = (sum(counts) / len(by_pair) for counts in zip(*by_pair.values(), strict=True))
+    return (compared, total) if compared < total else None
+
+
+def _of_one_replay(on_trace: tuple[float, float], typical: TypicalChange, obstacle: Reason | None) -> Estimate:
     """Estimate the difference of a whole replay. Its parts give the test, unless there is an ``obstacle``."""
     itself = _exact(*on_trace)
     if not itself.found.n:
         return itself
     note = obstacle
     if not (itself.found.difference or typical.lower or typical.higher):
-        note = statistics.TIED
-    found = replace(itself.found, n=max(typical.lower + typical.tied + typical.higher, 1), note=note)
+        note = Reason.TIED
+    found = replace(itself.found, n=max(typical.lower + typical.tied + typical.higher, 1), note=note or "")
     return Estimate(found, itself.relative, _only_counts(typical) if note else typical)
 
 
@@ -166,16 +192,16 @@ def why_parts_give_no_test(
     metric: Metric,
     workload: str,
     sides: Sequence[str],
-) -> str:
-    """Say why the windows or periods of two policies' replays cannot test a metric; "" if they can."""
+) -> Reason | None:
+    """Say why the windows or periods of two policies' replays cannot test a metric; None if they can."""
     if workload in grid.separate and not grid.wholes[workload].keys() >= set(sides):
-        return NO_OWN_REPLAY
+        return Reason.NO_OWN_REPLAY
     if len(grid.of(workload)) == 1:
-        return statistics.SINGLE
+        return Reason.SINGLE
     if workload in grid.separate:
-        return "" if metric.tested_by == "separate_periods" else periods.UNTESTED_METRIC
+        return None if metric.tested_by == "separate_periods" else Reason.UNTESTED_METRIC
     if workload not in grid.periodic:
-        return WINDOWS
+        return Reason.WINDOWS
     return periods.why_no_test(metric, [period_waits[workload, side] for side in sides])
 
 
@@ -195,34 +221,34 @@ def _of_resampled(
         return itself
     if not itself.found.n:
         itself = _exact(float(values.mean()), float(baseline.mean()))
-        note = NO_OWN_REPLAY
+        note = Reason.NO_OWN_REPLAY
     if counts.tied == len(values):
-        note = NOT_IN_DRAWS if itself.found.difference else statistics.TIED
+        note = Reason.NOT_IN_DRAWS if itself.found.difference else Reason.TIED
     change = counts
     if not note:
         change = trace_bootstrap.trace_change(on_trace, values, baseline, relative=metric.unit != "%")
         change = replace(change, lower=counts.lower, tied=counts.tied, higher=counts.higher)
-    found = replace(itself.found, n=len(values), note=note, method=trace_bootstrap.METHOD)
+    found = replace(itself.found, n=len(values), note=note or "", method=trace_bootstrap.METHOD)
     return Estimate(found, itself.relative, change)
 
 
-def why_no_bootstrap(replicate: Mapping[str, Any]) -> str:
-    """Say why the draws that a run's ``replicate`` describes cannot give a standard error; "" if they can."""
+def why_no_bootstrap(replicate: Mapping[str, Any]) -> Reason | None:
+    """Say why the draws that a run's ``replicate`` describes cannot give a standard error; None if they can."""
     if "parts" not in replicate:
-        return FEW_BLOCKS
-    return FEW_USERS if replicate["parts"] < trace_bootstrap.PARTS else ""
+        return Reason.FEW_BLOCKS
+    return Reason.FEW_USERS if replicate["parts"] < trace_bootstrap.PARTS else None
 
 
 def trace_objection(
     grid: Grid, times_by_period: Mapping[tuple[str, str], Floats], metric: Metric, workload: str, sides: Sequence[str]
-) -> str:
-    """Return what speaks against a significant difference between two policies on a resampled trace, or ""."""
+) -> Reason | None:
+    """Return what speaks against a significant difference between two policies on a resampled trace."""
     if any(grid.is_tuned(workload, side) for side in sides):
-        return TUNED_ON_TRACE
+        return Reason.TUNED_ON_TRACE
     own, other = (times_by_period.get((workload, side)) for side in sides)
     if own is None or other is None or not unmeasured.is_job_time(metric):
-        return ""
-    return FEW_INCIDENTS if has_few_incidents(own, other) else ""
+        return None
+    return Reason.FEW_INCIDENTS if has_few_incidents(own, other) else None
 
 
 def has_few_incidents(own: Floats, other: Floats) -> bool:

@@ -12,14 +12,13 @@ from typing import NamedTuple
 import numpy as np
 import pandas as pd
 
+from ksched.report.analysis.reasons import Reason
 from ksched.report.data.job_classes import Floats, seconds
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.windows import has_horizon
 from ksched.report.metrics.registry import Metric
 
 MOST_CROSSING = 0.5
-CONGESTED = "over half of the waiting falls after the end of the job's period"
-UNTESTED_METRIC = "periods do not test this metric"
 
 
 class PeriodWaits(NamedTuple):
@@ -81,10 +80,10 @@ def _wait_after(replay: RunTables, after_s: Floats) -> Floats:
     return lifetime_s - np.bincount(owners, on_node_s, minlength=len(lifetime_s))
 
 
-def why_no_test(metric: Metric, sides: Iterable[PeriodWaits]) -> str:
-    """Say why the periods of two policies cannot test a metric; "" if they can."""
+def why_no_test(metric: Metric, sides: Iterable[PeriodWaits]) -> Reason | None:
+    """Say why the periods of two policies cannot test a metric; None if they can."""
     if metric.tested_by != "periods":
-        return UNTESTED_METRIC
+        return Reason.UNTESTED_METRIC
     if any(side.is_congested for side in sides):
-        return CONGESTED
-    return ""
+        return Reason.CONGESTED
+    return None

@@ -17,8 +17,9 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
 from ksched.report.analysis.comparison import pairs_and_estimates
-from ksched.report.analysis.estimates import NO_INTERVAL, Estimate
+from ksched.report.analysis.estimates import Estimate
 from ksched.report.analysis.primary import find_name
+from ksched.report.analysis.reasons import NO_INTERVAL
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
@@ -112,7 +113,7 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
 def _as_displayed(state: statistics.Precision, estimate: Estimate) -> statistics.Precision:
     """Judge by the interval that the report shows: that of the typical change, which windows do not have."""
     typical, found = estimate.typical, estimate.found
-    if math.isnan(typical.estimate) and not found.note.startswith(NO_INTERVAL):
+    if math.isnan(typical.estimate) and estimate.obstacle not in NO_INTERVAL:
         return state
     width = (typical.high - typical.low) * (abs(found.baseline) / 100 if typical.is_relative else 1)
     needed = math.ceil(found.n * (width / state.target) ** 2) if math.isfinite(width) else state.needed

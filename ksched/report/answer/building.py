@@ -18,7 +18,6 @@ from ksched.report.answer.leaders import (
     gains,
     gaps_beside,
     leading_by_rank,
-    mostly_did_less,
     overtakers,
     standings,
 )
@@ -31,11 +30,12 @@ from ksched.report.answer.record import (
     Obstacle,
     Significance,
 )
+from ksched.report.answer.selection import best_of, by_swept_policy, costs_against
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS
 from ksched.report.page.numbers import listed
 
 MOST_SUBJECTS = 3
-"""With more policies under study, the answer is about the best policy."""
+"""With more policies under study, the answer is about the best of them."""
 
 
 def build_answer(comparison: Comparison) -> Answer:
@@ -43,7 +43,7 @@ def build_answer(comparison: Comparison) -> Answer:
     column = answer_column(comparison)
     obstacle, details = _obstacle(comparison, column)
     studied = focused_policies(comparison)
-    is_study = 0 < len(studied) <= MOST_SUBJECTS
+    is_study = bool(studied)
     # A policy under study gets its figures even if all are equal.
     if is_study and obstacle is Obstacle.NO_DIFFERENCE:
         obstacle = None
@@ -52,11 +52,13 @@ def build_answer(comparison: Comparison) -> Answer:
     costs = {cell: _costs(comparison, *cell, column, groups) for cell in cells_of(comparison)}
     findings: list[Finding] = []
     if obstacle is None:
-        for policy in studied if is_study else _best_policies(comparison, column):
-            results = (from_baseline(comparison, policy, workload, column) for workload in comparison.workloads)
-            findings += [_finding(comparison, one, costs[policy, one.workload], is_study) for one in results if one]
+        for policy, chosen_from in _subjects(comparison, column, studied).items():
+            for workload in comparison.workloads:
+                if result := from_baseline(comparison, policy, workload, column):
+                    finding = _finding(comparison, result, costs[policy, workload], is_study)
+                    findings.append(replace(finding, chosen_from=chosen_from))
 
-    own_costs = [cost.column for finding in findings for cost in finding.costs]
+    own_costs = [cost.column for finding in findings for cost in (*finding.costs, *finding.rival_costs)]
     listed_costs = {cost.column for of_cell in costs.values() for cost in of_cell}
     all_costs = [*own_costs, *(cost for group in groups for cost in group if cost in listed_costs)]
     return Answer(
@@ -110,23 +112,20 @@ def _obstacle(comparison: Comparison, column: Column) -> tuple[Obstacle | None, 
     return None, ""
 
 
-def _best_policies(comparison: Comparison, column: Column) -> list[str]:
-    """Choose the policy with the most verdicts in its favour, and among equals the one with the best values."""
-    order = [standings(comparison, workload, column) for workload in comparison.workloads]
-    policies = [policy for policy in comparison.policies[1:] if any(policy in standing for standing in order)]
+def _subjects(comparison: Comparison, column: Column, studied: Sequence[str]) -> dict[str, int]:
+    """Map each policy that the answer is about to the number of variants from which it was chosen."""
+    workloads = comparison.workloads
+    defined = {policy for workload in workloads for policy in gains(comparison, workload, column)}
+    policies = [policy for policy in studied or comparison.policies if policy in defined]
     if comparison.metrics[column.metric].better == "none":
-        return policies[:MOST_SUBJECTS]
-
-    def merit(policy: str) -> tuple[bool, int, int]:
-        wins = 0
-        for workload in comparison.workloads:
-            row = comparison.row(policy, workload, column.metric, column.part)
-            if row and row["verdict"] == "better" and not gaps_beside(comparison, policy, workload, column):
-                wins += 1
-        places = sum(standing.index(policy) if policy in standing else len(policies) for standing in order)
-        return not mostly_did_less(comparison, policy), wins, -places
-
-    return [max(policies, key=merit)]
+        return dict.fromkeys(policies[:MOST_SUBJECTS], 1)
+    groups = list(by_swept_policy(comparison, policies).values())
+    if not studied:
+        best = best_of(comparison, policies, column, workloads)
+        return {best: next(len(group) for group in groups if best in group)}
+    if len(groups) > MOST_SUBJECTS:
+        groups = [policies]
+    return {best_of(comparison, group, column, workloads): len(group) for group in groups}
 
 
 def _is_baseline_best(comparison: Comparison, column: Column) -> bool:
@@ -155,8 +154,13 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
     if rival and not is_study and comparison.question.topic is not FILL:
         is_offset |= rival.evidence.significance is Significance.CONTRADICTED
         beats_baseline = not replace(result, value=rival.other_value).is_worse
-        if rival.verdict in ("better", INCOMPARABLE) or not beats_baseline:
+        # The sentence on the best variant compares it with the others.
+        is_variant = len(by_swept_policy(comparison, [result.policy, rival.other])) == 1 and bool(comparison.variants)
+        if rival.verdict in ("better", INCOMPARABLE) or not beats_baseline or is_variant:
             rival = None
+    rival_costs = []
+    if rival and not rival.is_worse:
+        rival_costs = costs_against(comparison, result.policy, rival.other, result.workload, result.column)
     return Finding(
         result,
         costs,
@@ -166,6 +170,7 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         _opposite(comparison, result),
         recorded_value(comparison, result.workload, result.column),
         value_placed_again(comparison, result),
+        tuple(rival_costs),
     )
 
 
@@ -189,8 +194,9 @@ def _against_rival(comparison: Comparison, result: Difference, is_study: bool) -
     passing = overtakers(comparison, result.workload, result.column, result.policy, rivals)
     rival = from_baseline(comparison, (passing or rivals)[0], result.workload, result.column)
     assert rival is not None
-    choices = len(rivals) if is_study else math.comb(len(rivals) + 1, 2)
-    return from_rival(comparison, result, rival, choices)
+    if is_study:
+        return from_rival(comparison, result, rival, len(rivals), studied)
+    return from_rival(comparison, result, rival, math.comb(len(rivals) + 1, 2))
 
 
 def _outlasts_periods(comparison: Comparison, result: Difference) -> bool:
@@ -207,7 +213,7 @@ def _outlasts_periods(comparison: Comparison, result: Difference) -> bool:
 def _costs(
     comparison: Comparison, policy: str, workload: str, answer: Column, groups: Sequence[Sequence[Column]]
 ) -> tuple[Difference, ...]:
-    """List what is worse than under the baseline. No threshold hides a cost of the fixed list."""
+    """List what is worse than under the baseline, however slightly."""
     result = from_baseline(comparison, policy, workload, answer)
     costs = []
     for group in groups:
@@ -216,7 +222,8 @@ def _costs(
             continue
         differences = [from_baseline(comparison, policy, workload, column) for column in group if column != answer]
         worse = [one for one in differences if one is not None and (one.overall or one).is_worse]
-        costs += worse[:1]
+        # Noise in the first metric must not hide a real loss in the next.
+        costs += sorted(worse, key=lambda cost: cost.is_noise)[:1]
     for column in columns_of(comparison, comparison.primary):
         if column != answer and not any(column in group for group in groups):
             tested = from_baseline(comparison, policy, workload, column)

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from statistics import fmean
 from typing import Any
 
 from ksched.common.significance import SIGNIFICANT
-from ksched.report import statistics
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between
-from ksched.report.analysis.estimates import NO_INTERVAL, NOT_OVERALL, OBJECTIONS
+from ksched.report.analysis.estimates import Estimate
+from ksched.report.analysis.reasons import NO_INTERVAL, Reason
+from ksched.report.analysis.variants import corrected_p
 from ksched.report.answer.leaders import gaps_beside, overtakers
 from ksched.report.answer.record import Column, Difference, Evidence, Significance
 from ksched.report.data.opening import open_results
@@ -27,20 +28,21 @@ VERDICTS = ("better", "worse", "higher", "lower")
 """Those of a significant difference."""
 
 
-def significance(row: Row) -> Significance:
+def significance(comparison: Comparison, row: Row) -> Significance:
     """Classify the test of a row of the comparison."""
-    note = str(row["note"])
+    estimate = comparison.estimate(row["policy"], row["workload"], row["metric"], row["part"])
+    assert estimate is not None
     if row["verdict"] == "equal":
         return Significance.EQUAL
     if row["verdict"] in (*VERDICTS, INCOMPARABLE):
         return Significance.SHOWN
-    if note.startswith(NO_INTERVAL):
+    if estimate.obstacle in NO_INTERVAL:
         return Significance.ONE_REPLAY
-    if note.startswith(OBJECTIONS):
+    if estimate.objection:
         return Significance.CONTRADICTED
     if row["n"] == 1:
         return Significance.ONE_SEED
-    if note.startswith(statistics.NO_REPLICATION):
+    if estimate.obstacle is Reason.NO_REPLICATION:
         return Significance.ONE_RUN
     if math.isnan(row["p_typical"]):
         return Significance.FEW
@@ -55,7 +57,8 @@ def is_resampled(row: Row) -> bool:
 def from_baseline(comparison: Comparison, policy: str, workload: str, column: Column) -> Difference | None:
     """Return a policy's difference from the baseline; None for the baseline itself and for an undefined metric."""
     row = comparison.row(policy, workload, column.metric, column.part)
-    if row is None:
+    estimate = comparison.estimate(policy, workload, column.metric, column.part)
+    if row is None or estimate is None:
         return None
     difference = Difference(
         policy,
@@ -66,22 +69,27 @@ def from_baseline(comparison: Comparison, policy: str, workload: str, column: Co
         row["value"],
         row["baseline"],
         row["verdict"],
-        _evidence(comparison, row),
+        _evidence(comparison, row, estimate),
         bool(row["comparable"]),
     )
-    estimate = comparison.estimate(policy, workload, column.metric, column.part)
-    if estimate is None or estimate.whole is None or not estimate.is_contradicted:
+    if estimate.whole is None or not estimate.is_contradicted:
         return difference
     overall = replace(difference, value=estimate.whole.value, other_value=estimate.whole.baseline)
     return replace(difference, overall=overall)
 
 
-def _evidence(comparison: Comparison, row: Row) -> Evidence:
+def differs_visibly(comparison: Comparison, workload: str, column: Column) -> bool:
+    """Return whether some policy differs from the baseline by more than noise."""
+    differences = (from_baseline(comparison, policy, workload, column) for policy in comparison.policies[1:])
+    return any(difference and not difference.is_noise for difference in differences)
+
+
+def _evidence(comparison: Comparison, row: Row, estimate: Estimate) -> Evidence:
     is_tested = not math.isnan(row["p_holm"])
     tests = comparison.test_count(row["policy"], row["workload"]) if is_tested else 0
     return Evidence(
-        significance(row),
-        reason=str(row["note"]).partition(";")[0],
+        significance(comparison, row),
+        reason=estimate.reason or "",
         replicates=row["n"],
         wins=row["n_better"],
         ties=row["n_tied"],
@@ -90,23 +98,42 @@ def _evidence(comparison: Comparison, row: Row) -> Evidence:
         is_resampled=is_resampled(row),
         p_holm=row["p_holm"],
         tests=tests,
-        detectable=_detectable(comparison, row, tests) if row["p_holm"] >= SIGNIFICANT else None,
+        detectable=_detectable(estimate, tests) if row["p_holm"] >= SIGNIFICANT else None,
+        p_variants=estimate.p_variants,
+        variants=estimate.variants,
     )
 
 
-def _detectable(comparison: Comparison, row: Row, tests: int) -> tuple[Change, Change] | None:
-    estimate = comparison.estimate(row["policy"], row["workload"], row["metric"], row["part"])
-    if estimate is None or not isinstance(estimate.typical, trace_bootstrap.TraceChange):
+def _detectable(estimate: Estimate, tests: int) -> tuple[Change, Change] | None:
+    if not isinstance(estimate.typical, trace_bootstrap.TraceChange):
         return None
-    decrease, increase = estimate.typical.smallest_significant(SIGNIFICANT / max(tests, 1))
+    decrease, increase = estimate.typical.smallest_significant(SIGNIFICANT / max(tests, estimate.variants))
     is_relative = estimate.typical.is_relative
     return Change(decrease, is_relative=is_relative), Change(increase, is_relative=is_relative)
 
 
-def from_rival(comparison: Comparison, own: Difference, rival: Difference, choices: int) -> Difference:
+def between(comparison: Comparison, policy: str, other: str, workload: str, column: Column) -> Difference | None:
+    """Return a policy's difference from any other, with an uncorrected test; None if one of them has no value."""
+    if other == comparison.baseline:
+        return from_baseline(comparison, policy, workload, column)
+    key = (column.metric, column.part)
+    value, other_value = (comparison.mean(side, workload, *key) for side in (policy, other))
+    if math.isnan(value - other_value):
+        return None
+    evidence = Evidence(Significance.UNTESTED)
+    if value != other_value and change_between(comparison, workload, key, policy, other).typical.p >= SIGNIFICANT:
+        evidence = Evidence(Significance.OPEN)
+    metric = comparison.metrics[column.metric]
+    return Difference(policy, other, workload, metric, column.part, value, other_value, "exploratory", evidence)
+
+
+def from_rival(
+    comparison: Comparison, own: Difference, rival: Difference, choices: int, variants: Sequence[str] = ()
+) -> Difference:
     """Compare two policies through their differences from the baseline, which rest on the same pods.
 
     The test is corrected for the number of ``choices`` that the results have made: of the rival, or of both policies.
+    It is also corrected for the ``variants`` that were tried against the rival.
     """
     gap = (own.value - own.other_value) - (rival.value - rival.other_value)
     untested = Evidence(Significance.UNTESTED)
@@ -120,13 +147,18 @@ def from_rival(comparison: Comparison, own: Difference, rival: Difference, choic
     if has_direction and gaps_beside(comparison, leader, own.workload, own.column):
         return replace(difference, verdict=INCOMPARABLE, is_comparable=False)
     if has_direction and overtakers(comparison, own.workload, own.column, leader, [follower]):
-        return replace(difference, evidence=Evidence(Significance.CONTRADICTED, NOT_OVERALL))
+        return replace(difference, evidence=Evidence(Significance.CONTRADICTED, Reason.NOT_OVERALL))
 
-    test = change_between(comparison, own.workload, (own.metric.name, own.part), own.policy, rival.policy)
+    key = (own.metric.name, own.part)
+    tests = {
+        name: change_between(comparison, own.workload, key, name, rival.policy) for name in variants or [own.policy]
+    }
+    test = tests[own.policy].typical
     if math.isnan(test.low):
         return difference
     typical = Change(test.estimate, test.low, test.high, test.is_relative)
-    evidence = Evidence(Significance.OPEN, typical=typical, p_holm=min(test.p * choices, 1.0), tests=choices)
+    p = corrected_p(own.metric, tests).get(own.policy, test.p)
+    evidence = Evidence(Significance.OPEN, typical=typical, p_holm=min(p * choices, 1.0), tests=choices)
     if evidence.p_holm >= SIGNIFICANT or (test.estimate < 0) != (gap < 0):
         return replace(difference, evidence=evidence)
     verdict = "lower" if gap < 0 else "higher"

@@ -11,7 +11,10 @@ from typing import NamedTuple
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import Metric
-from ksched.report.page.numbers import Change
+from ksched.report.page.numbers import Change, rounds_away
+
+SMALL_CHANGE = 0.05
+"""A relative change below this is noise, if its interval includes zero."""
 
 
 @dataclass(frozen=True)
@@ -52,6 +55,7 @@ class Evidence:
             own change, and the counts are no evidence.
         p_holm: The p-value after the correction for ``tests`` tests; NaN if the metric was not tested.
         detectable: The smallest decrease and increase that a resampled trace could have shown, if it showed none.
+        p_variants: The p-value after the correction for the number of ``variants``; NaN if it needs none.
     """
 
     significance: Significance
@@ -65,6 +69,8 @@ class Evidence:
     p_holm: float = math.nan
     tests: int = 0
     detectable: tuple[Change, Change] | None = None
+    p_variants: float = math.nan
+    variants: int = 1
 
 
 @dataclass(frozen=True)
@@ -114,6 +120,16 @@ class Difference:
         return math.isclose(self.value, self.other_value, rel_tol=1e-12)
 
     @property
+    def is_noise(self) -> bool:
+        """Whether it rounds away at three digits, or is small and has an interval that includes zero."""
+        if self.overall:  # the interval is that of the measured jobs
+            return rounds_away(self.overall.value, self.overall.other_value)
+        if rounds_away(self.value, self.other_value):
+            return True
+        is_small = abs(self.value - self.other_value) < SMALL_CHANGE * abs(self.other_value)
+        return is_small and self.evidence.significance is Significance.OPEN
+
+    @property
     def is_worse(self) -> bool:
         """Whether the value is worse than the other, significantly or not."""
         if self.is_zero or self.metric.better == "none":
@@ -134,6 +150,8 @@ class Finding:
         opposite: Its difference in another resource of the capacity, if that has the other sign. Then it has no winner.
         recorded: The value in the cluster's own record; NaN without one.
         placed_again: The policy's value once all pods have been placed again; NaN unless that was replayed too.
+        rival_costs: The costs in which it is worse than a rival that it does not lose to, unless they are noise.
+        chosen_from: The number of variants of which it is the best.
     """
 
     result: Difference
@@ -144,6 +162,13 @@ class Finding:
     opposite: Difference | None = None
     recorded: float = math.nan
     placed_again: float = math.nan
+    rival_costs: tuple[Difference, ...] = ()
+    chosen_from: int = 1
+
+    @property
+    def named_costs(self) -> list[Difference]:
+        """The costs that the headline names. The table has the noise too."""
+        return [cost for cost in self.costs if not cost.is_noise]
 
 
 class Bar(NamedTuple):
@@ -223,6 +248,7 @@ class Answer:
         workloads: The title of each workload, by its name.
         replicate_name: What a pair of runs is, such as "seed" or "period".
         findings: One for each workload and each policy that the answer is about: those under study, or else the best.
+            A policy that is swept is represented by its best variant.
         is_baseline_best: Whether no policy is under study, and none has a better value than the baseline.
         obstacle: Why there are no findings, with its ``details``.
         bars: The policies that did less work than another, or broke a rule.
@@ -264,4 +290,4 @@ class Answer:
     def __str__(self) -> str:
         from ksched.report.answer.sentences import headline
 
-        return headline(self)
+        return str(headline(self))

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from ksched.common.nouns import count
-from ksched.common.significance import fewest_replicates
+from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.report.analysis.comparison import INCOMPARABLE
+from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.rules import Violation
 from ksched.report.answer.record import Answer, Bar, Difference, Finding, Obstacle, Significance
 from ksched.report.metrics.registry import COUNTED
@@ -51,64 +53,144 @@ _OBSTACLES = {
 _FORESIGHT = {"exact": "the exact run times", "derived": "estimates made from the true run times"}
 
 
-def headline(answer: Answer) -> str:
+class Advised(NamedTuple):
+    """A statement and the option that changes it, without a final stop. A paper has no use for the advice."""
+
+    fact: str
+    advice: str
+
+    def __str__(self) -> str:
+        return f"{self.fact}; {self.advice}."
+
+
+Sentence = str | Advised
+
+
+class Headline(NamedTuple):
+    """An answer in words.
+
+    Attributes:
+        lead: The result, the evidence and the cost, after anything that voids them.
+        others: The rivals and the record.
+        limits: What qualifies the result.
+    """
+
+    lead: str
+    others: str
+    limits: str
+
+    @property
+    def context(self) -> str:
+        """All that follows the lead."""
+        return f"{self.others} {self.limits}".strip()
+
+    def __str__(self) -> str:
+        return f"{self.lead} {self.context}".strip()
+
+
+def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
     """State an answer. What voids it comes first, and what qualifies it last."""
-    sentences = [*mismatch(answer), *_refusals(answer), *_violations(answer)]
+    lead = [*mismatch(answer), *_refusals(answer), *_violations(answer)]
     if answer.compared:
-        sentences.append(f"Comparing values of {listed(answer.compared)}.")
+        lead.append(f"Comparing values of {listed(answer.compared)}.")
     if answer.obstacle:
-        sentences.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
+        lead.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
     if answer.is_baseline_best:
         condition = " with the same work and rules" if answer.bars else ""
-        sentences.append(f"No policy does better than {answer.baseline}{condition}.")
+        lead.append(f"No policy does better than {answer.baseline}{condition}.")
 
     less_work = list(_less_work(answer))
+    others: list[Sentence] = []
     for policy in answer.policies:
         findings = [finding for finding in answer.findings if finding.result.policy == policy]
         if len(answer.workloads) > 1:
-            sentences += _over_workloads(answer, findings)
+            lead += _over_workloads(answer, findings)
+        elif len(answer.policies) > 1:
+            lead += _in_brief(answer, findings[0])
         else:
-            other_words = _words([*sentences, *less_work]) if len(answer.policies) == 1 else 0
-            sentences += _on_one_workload(answer, findings[0], MOST_WORDS - other_words)
-    sentences += less_work
+            lead += _on_one_workload(answer, findings[0], MOST_WORDS - _words([*lead, *less_work]))
+        others += _beside_others(answer, findings)
     if len(answer.leading) == 1:
-        sentences.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
+        others.append(f"By mean rank, {answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
-        sentences.append(f"By mean rank, {listed(answer.leading)} lead; their differences are not significant.")
-    sentences += _lasting_change(answer)
-    sentences += assumed(answer)
-    return " ".join(sentences)
+        others.append(f"By mean rank, {listed(answer.leading)} lead; their differences are not significant.")
+    limits = [*less_work, *_selection(answer), *_lasting_change(answer), *assumed(answer)]
+    return Headline(*(_paragraph(sentences, with_advice) for sentences in (lead, others, limits)))
 
 
-def _words(sentences: Sequence[str]) -> int:
-    return sum(len(sentence.split()) for sentence in sentences)
+def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
+    texts = []
+    for sentence in sentences:
+        if isinstance(sentence, Advised) and not with_advice:
+            texts.append(f"{sentence.fact}.")
+        else:
+            texts.append(str(sentence))
+    return " ".join(texts)
+
+
+def _words(sentences: Sequence[Sentence]) -> int:
+    return sum(len(str(sentence).split()) for sentence in sentences)
 
 
 # --- the result, the evidence and the cost ------------------------------------------------------------------------
 
 
-def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> Iterator[str]:
+def _on_one_workload(answer: Answer, finding: Finding, most_words: int) -> list[Sentence]:
     result = finding.result
-    opening = [_result(result), *_evidence(result, answer.replicate_name)]
+    sentences: list[Sentence] = [f"{_result(result)}.", *_evidence(result, answer.replicate_name)]
     if finding.is_offset:
         name = result.metric.noun(result.part)
-        opening = [f"No winner in {name}: the jobs that are not measured offset the lead.", _result(result)]
+        sentences = [f"No winner in {name}: the jobs that are not measured offset the lead.", f"{_result(result)}."]
     elif finding.opposite:
-        opening = [_disagreement(result, finding.opposite), "To decide, give the pools prices with `--price`."]
-    yield from opening
-    if finding.costs:
-        yield _cost(finding, most_words - _words(opening))
+        sentences = [
+            Advised(_disagreement(result, finding.opposite), "to decide, give the pools prices with `--price`")
+        ]
+    if finding.named_costs:
+        opening = "It also has" if result.is_worse else "Cost:"
+        sentences.append(f"{opening} {costs_text(finding.named_costs, most_words - _words([*sentences, opening]))}.")
     if result.overall:
         change = clause(result.overall)
-        yield f"Over all jobs, with those that are not measured, it has {change} ({_values(result.overall)})."
-    if finding.rival and not finding.opposite:
-        yield _rival(finding.rival)
-    yield from _today(answer, finding)
+        sentences.append(
+            f"Over all jobs, with those that are not measured, it has {change} ({_values(result.overall)})."
+        )
+    return sentences
+
+
+def _in_brief(answer: Answer, finding: Finding) -> list[Sentence]:
+    """State one of several findings in one sentence, and leave its evidence to the table."""
+    result = finding.result
+    # Why there is no winner takes more than a clause.
+    if finding.is_offset or finding.opposite or result.overall or not result.is_comparable:
+        return _on_one_workload(answer, finding, MOST_WORDS)
+    text = _result(result)
+    if reason := caveat(result):
+        text += f": {reason}"
+    if finding.named_costs:
+        text += f"; it has {costs_text(finding.named_costs, MOST_WORDS // len(answer.policies))}"
+    return [f"{text}."]
+
+
+def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
+    """Set one policy against its rivals and the record."""
+    first = findings[0]
+    is_only = len(answer.policies) == 1
+    if len(answer.workloads) == 1:
+        if first.rival and not first.opposite:
+            yield f"{_rival(first.rival, is_only)}{_with_costs(first.rival_costs)}."
+        yield from _today(answer, first)
+        return
+    opening = "Against" if is_only else f"{first.result.policy} against"
+    rivals = [finding.rival for finding in findings if finding.rival]
+    for name in dict.fromkeys(rival.other for rival in rivals):
+        text = f"{opening} {name}: {_outcomes(answer, [rival for rival in rivals if rival.other == name])}"
+        if costs := [cost for finding in findings for cost in finding.rival_costs if cost.other == name]:
+            text += f"; with {_counted_costs(answer, costs)}"
+        yield f"{text}."
 
 
 def _disagreement(result: Difference, opposite: Difference) -> str:
     first = f"{clause(result)} than {result.other} ({_values(result)})"
-    return f"No winner: {result.policy} has {first}, but {clause(opposite)} ({_values(opposite)})."
+    return f"No winner: {result.policy} has {first}, but {clause(opposite)} ({_values(opposite)})"
 
 
 def _today(answer: Answer, finding: Finding) -> Iterator[str]:
@@ -126,10 +208,10 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
 def _result(result: Difference) -> str:
     if result.is_zero:
         value = pair_scale(result.unit, result.value, result.value).value(result.value)
-        return f"{result.policy} has the same {result.metric.noun(result.part)} as {result.other} ({value})."
+        return f"{result.policy} has the same {result.metric.noun(result.part)} as {result.other} ({value})"
     if result.verdict in ("better", "worse"):
-        return f"{result.policy} is {result.verdict} than {result.other}: {clause(result)} ({_values(result)})."
-    return f"{result.policy} has {clause(result)} than {result.other} ({_values(result)})."
+        return f"{result.policy} is {result.verdict} than {result.other}: {clause(result)} ({_values(result)})"
+    return f"{result.policy} has {clause(result)} than {result.other} ({_values(result)})"
 
 
 def clause(difference: Difference) -> str:
@@ -148,9 +230,13 @@ def _direction(difference: Difference) -> str:
     return f"{up if difference.value > difference.other_value else down} {metric.noun(difference.part)}"
 
 
-def _values(difference: Difference) -> str:
+def _value_texts(difference: Difference) -> tuple[str, str]:
     shown = pair_scale(difference.unit, difference.value, difference.other_value)
-    return f"{shown.value(difference.value)} against {shown.value(difference.other_value)}"
+    return shown.value(difference.value), shown.value(difference.other_value)
+
+
+def _values(difference: Difference) -> str:
+    return " against ".join(_value_texts(difference))
 
 
 def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
@@ -208,6 +294,8 @@ def caveat(difference: Difference) -> str:
             return "one replicate, no CI"
         case Significance.ONE_RUN:
             return "identical replicates, no CI"
+        case Significance.ONE_REPLAY if evidence.reason is Reason.WINDOWS:
+            return "one replay, no CI"
         case Significance.ONE_REPLAY:
             return f"no CI, because {evidence.reason}"
         case Significance.CONTRADICTED:
@@ -220,40 +308,45 @@ def caveat(difference: Difference) -> str:
         return "not tested"
     if evidence.significance is Significance.OPEN:
         return "not significant"
+    if evidence.p_holm < SIGNIFICANT <= evidence.p_variants:
+        return f"not significant after correction for {evidence.variants} variants (p = {p_text(evidence.p_variants)})"
     family = f" correction for {evidence.tests} metrics" if evidence.tests > 1 else ""
     return f"not significant after Holm{family} (p = {p_text(evidence.p_holm)})"
 
 
-def _cost(finding: Finding, most_words: int) -> str:
-    """Name every cost. If the words run out, the baseline's values are left to the table, and then the policy's."""
-    opening = "It also has" if finding.result.is_worse else "Cost:"
-    costs = [cost.overall or cost for cost in finding.costs]
-    names = [
-        _direction(cost.overall) + " over all jobs" if cost.overall else _direction(cost) for cost in finding.costs
-    ]
+def costs_text(differences: Sequence[Difference], most_words: int = MOST_WORDS // 2) -> str:
+    """Name every cost. If the words run out, the other side's values are left to the table, and then the policy's."""
+    costs = [cost.overall or cost for cost in differences]
+    names = [_direction(cost.overall) + " over all jobs" if cost.overall else _direction(cost) for cost in differences]
     both = [f" ({_values(cost)})" for cost in costs]
-    own = [f" ({_values(cost).partition(' against')[0]})" for cost in costs]
+    own = [f" ({_value_texts(cost)[0]})" for cost in costs]
     for figures in (both, own, [""] * len(costs)):
-        sentence = f"{opening} {listed([name + figure for name, figure in zip(names, figures, strict=True)])}."
-        if _words([sentence]) <= most_words:
+        text = listed([name + figure for name, figure in zip(names, figures, strict=True)])
+        if _words([text]) <= most_words:
             break
-    return sentence
+    return text
+
+
+def _with_costs(costs: Sequence[Difference]) -> str:
+    return f", with {costs_text(costs)}" if costs else ""
 
 
 def _change(difference: Difference, change: Change) -> str:
     return change_text(change, pair_scale(difference.unit, difference.value, difference.other_value))
 
 
-def _rival(rival: Difference) -> str:
-    opening = f"Against {rival.other} ({_values(rival).partition('against ')[2]})"
+def _rival(rival: Difference, is_only: bool) -> str:
+    opening = f"Against {rival.other} ({_value_texts(rival)[1]})"
+    subject = "it" if is_only else rival.policy
     if rival.verdict == "equal":
-        return f"{opening}, it is equal."
+        return f"{opening}, {subject} is equal"
     change = _change(rival, rival.change)
+    if rival.verdict != "undecided":
+        return f"{opening}, {subject} is {rival.verdict}: {change}"
+    verb = "there is" if is_only else f"{subject} has"
     if rival.evidence.significance is Significance.CONTRADICTED:
-        return f"{opening}, there is {caveat(rival)}: {change}."
-    if rival.verdict == "undecided":
-        return f"{opening}, there is no verdict: {change}."
-    return f"{opening}, it is {rival.verdict}: {change}."
+        return f"{opening}, {verb} {caveat(rival)}: {change}"
+    return f"{opening}, {verb} no verdict: {change}"
 
 
 # --- several workloads --------------------------------------------------------------------------------------------
@@ -264,14 +357,15 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
     results = [replace(one.result, verdict=_DISAGREE) if one.opposite else one.result for one in findings]
     outcomes = _outcomes(answer, results)
     yield f"{first.policy} against {first.other} in {first.metric.noun(first.part)}: {outcomes}."
-    costs = Counter(_direction(cost.overall or cost) for finding in findings for cost in finding.costs)
-    if costs:
-        yield f"Cost: {listed([f'{name} on {n} of {len(answer.workloads)} workloads' for name, n in costs.items()])}."
+    if costs := [cost for finding in findings for cost in finding.named_costs]:
+        yield f"Cost: {_counted_costs(answer, costs)}."
     if undone := [finding.result.workload for finding in findings if finding.result.overall]:
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
-    rivals = [finding.rival for finding in findings if finding.rival]
-    for name in dict.fromkeys(rival.other for rival in rivals):
-        yield f"Against {name}: {_outcomes(answer, [rival for rival in rivals if rival.other == name])}."
+
+
+def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
+    counts = Counter(_direction(cost.overall or cost) for cost in costs)
+    return listed([f"{name} on {number} of {len(answer.workloads)} workloads" for name, number in counts.items()])
 
 
 def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
@@ -331,18 +425,21 @@ def _refusals(answer: Answer) -> Iterator[str]:
         yield f"{policy} placed no pod{scope}: {own[0].sentence()}."
 
 
-def _bar(answer: Answer, bar: Bar) -> str:
+def _bar(answer: Answer, bar: Bar) -> Sentence:
     first, *others = bar.workloads
     scope = f" on {answer.workloads[first]}" if len(answer.workloads) > 1 else ""
     more = f", and likewise on {count(len(others), 'more workload')}" if others else ""
-    return f"{bar.policy} {bar.gap.against(bar.other)}{scope} ({bar.gap}){more}."
+    fault = f"{bar.policy} {bar.gap.against(bar.other)}{scope}"
+    if isinstance(bar.gap, Violation):
+        return Advised(f"{fault} ({bar.gap.evidence}){more}", f"`studies: [{bar.gap.rule}]` allows that")
+    return f"{fault} ({bar.gap}){more}."
 
 
-def _violations(answer: Answer) -> list[str]:
+def _violations(answer: Answer) -> list[Sentence]:
     return [_bar(answer, bar) for bar in answer.bars if isinstance(bar.gap, Violation)]
 
 
-def _less_work(answer: Answer) -> Iterator[str]:
+def _less_work(answer: Answer) -> Iterator[Sentence]:
     bars = [bar for bar in answer.bars if not isinstance(bar.gap, Violation)]
     if len(bars) <= _MOST_NAMED:
         yield from (_bar(answer, bar) for bar in bars)
@@ -351,34 +448,52 @@ def _less_work(answer: Answer) -> Iterator[str]:
     yield f"{names([bar.policy for bar in bars[1:]])} also did less work than another policy."
 
 
-def _lasting_change(answer: Answer) -> Iterator[str]:
+def _selection(answer: Answer) -> Iterator[str]:
+    """Say that a variant was picked by its results, which flatters them."""
+    sizes = {finding.result.policy: finding.chosen_from for finding in answer.findings if finding.chosen_from > 1}
+    if not sizes:
+        return
+    text = listed([f"{policy} was chosen from {size} variants" for policy, size in sizes.items()])
+    if any(finding.result.evidence.variants > 1 for finding in answer.findings):
+        text += ", and verdicts allow for that"
+    yield f"{text}."
+
+
+def _lasting_change(answer: Answer) -> Iterator[Sentence]:
     if results := [finding.result for finding in answer.findings if finding.outlasts_periods]:
         kind = "loss" if all(result.is_worse for result in results) else "gain"
         methods = "`replicates: {cells: 8}` can, or in a small cluster `--draws 12`"
-        yield f"Separate periods share no decision, so they cannot see a {kind} that builds up; {methods}."
+        # A cell lacks most of the recorded nodes.
+        if answer.assumptions.starts_as_recorded:
+            methods = "`--draws 12` from an empty cluster can"
+        yield Advised(f"Separate periods share no decision, so they cannot see a {kind} that builds up", methods)
 
 
-def assumed(answer: Answer) -> Iterator[str]:
+def assumed(answer: Answer) -> Iterator[Sentence]:
     """State the assumptions that a result rests on."""
     assumptions = answer.assumptions
     if assumptions.running_pods and not assumptions.starts_as_recorded:
         running = f"even the {assumptions.running_pods:,} that were running"
-        yield f"All pods are placed afresh, {running}; `replay: {{start: recorded}}` leaves these where they are."
+        yield Advised(
+            f"All pods are placed afresh, {running}", "`replay: {start: recorded}` leaves these where they are"
+        )
     elif assumptions.running_pods and all(math.isnan(finding.placed_again) for finding in answer.findings):
         yield "Running pods stay on their nodes."
     if assumptions.cell_nodes:
         yield f"Values are per cell of {count(assumptions.cell_nodes, 'node', ',')}."
     if assumptions.counted_sizes:
-        yield f"This counts nodes of {assumptions.counted_sizes} sizes alike; `capacity_in_use` weighs them."
+        yield Advised(f"This counts nodes of {assumptions.counted_sizes} sizes alike", "`capacity_in_use` weighs them")
     if assumptions.counts_removable:
-        yield "Empty nodes count as saved, since they could be removed; `--autoscale` simulates that."
+        yield Advised("Empty nodes count as saved, since they could be removed", "`--autoscale` simulates that")
     if assumptions.unscaled_s:
         span = scale("s", assumptions.unscaled_s).value(assumptions.unscaled_s)
         yield f"The autoscaler removed no node in the {span} until the last arrival; it does so only after a delay."
     elif assumptions.window_s:
         yield f"This covers the {scale('s', assumptions.window_s).value(assumptions.window_s)} until the last arrival."
     if assumptions.late_share:
-        yield f"{assumptions.late_share:.0%} of the run falls after the last arrival; `cost_provisioned` omits that."
+        yield Advised(
+            f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
+        )
     yield from foresight(assumptions.foresight)
     if any(assumptions.suspension_costs_s):
         yield f"A suspension costs {' or '.join(f'{cost_s:g} s' for cost_s in assumptions.suspension_costs_s)}."
@@ -388,7 +503,7 @@ def assumed(answer: Answer) -> Iterator[str]:
         yield f"Every policy leaves at least {count(assumptions.least_pending, 'replica', ',')} pending."
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
-        yield f"All pods are scheduled afresh{nodes}; `ksched capacity` finds how few nodes suffice."
+        yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
 
 
 def foresight(readers: Mapping[str, Sequence[str]]) -> list[str]:

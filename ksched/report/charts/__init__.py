@@ -11,6 +11,7 @@ from ksched.report.charts import answers, by_policy, curves, heat_maps
 from ksched.report.charts.curves import published_curves
 from ksched.report.charts.figure import Figure, pdf, theme
 from ksched.report.charts.sweep import sweeps
+from ksched.report.charts.trade_off import trade_off
 from ksched.report.views import series
 
 __all__ = ["Figure", "all_figures", "overview_figures", "pdf", "published_curves", "theme", "workload_figures"]
@@ -40,6 +41,7 @@ def workload_figures(comparison: Comparison, workload: str, progress: pd.DataFra
     """Draw the figures of one workload that have data, most informative first."""
     figures = by_policy.by_seed(comparison, workload)
     if len(comparison.policies) > 1:
+        figures = [*by_policy.change(comparison, workload), *trade_off(comparison, workload), *figures]
         figures += by_policy.over_metrics(comparison, workload)
     timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
     lines = series.progress(comparison, workload) if progress is None else progress

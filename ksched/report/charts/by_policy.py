@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
 
+import numpy as np
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
 from ksched.report.answer.leaders import gaps_beside, ranks
 from ksched.report.answer.record import Column
@@ -22,9 +27,10 @@ from ksched.report.charts.spec import (
     ordered,
     policy_colour,
     tooltip,
+    with_unit,
 )
 from ksched.report.metrics.registry import COUNTED
-from ksched.report.page.numbers import capitalised, p_text, scale, shown_change
+from ksched.report.page.numbers import LEAST_P, capitalised, p_text, scale, shown_change
 
 _SHAPES = {
     "better": "triangle-up",
@@ -61,7 +67,32 @@ def over_metrics(comparison: Comparison, workload: str) -> list[Figure]:
     return _forest(comparison, rows, "title", f"Differences from {comparison.baseline}")
 
 
-def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) -> list[Figure]:
+def change(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw each policy's change in the metric of the answer, with its interval and a dot for each replicate."""
+    column = comparison.answer.column
+    rows = rows_of(comparison.frame[comparison.frame["workload"] == workload], column)
+    title = f"Change from {comparison.baseline}"
+    panel = f"Change in {column_name(comparison, column)}"
+    figures = _forest(comparison, rows.assign(title=panel), "title", title, has_dots=True)
+    return [replace(figure, name="change") for figure in figures]
+
+
+def _dots(comparison: Comparison, row: Mapping[Any, Any], is_relative: bool) -> list[float]:
+    """Return the change in each replicate of a row, in percent or else in the metric's unit."""
+    pairs = comparison.paired_values(row["policy"], row["workload"], row["metric"], row["part"]).dropna()
+    differences = pairs["value"] - pairs["baseline"]
+    if not is_relative:
+        return list(differences)
+    changes, is_log_ratio = changes_of(comparison.metrics[row["metric"]], pairs)
+    if is_log_ratio:
+        return list(100 * np.expm1(changes))
+    percent = (100 * differences / pairs["baseline"].abs()).mask(differences == 0, 0.0)
+    return list(percent[np.isfinite(percent)])
+
+
+def _forest(
+    comparison: Comparison, rows: pd.DataFrame, facet: str, title: str, *, has_dots: bool = False
+) -> list[Figure]:
     """Draw points with intervals, with a panel and axis per metric or workload; nothing without rows."""
     some = rows.groupby(facet, sort=False)["verdict"].transform(lambda verdicts: (verdicts != "equal").any())
     rows = rows[some.astype(bool)]
@@ -76,7 +107,7 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
     ]
     # Without an interval the rule shrinks to the point, so that every panel has an extent.
     frame["lo"], frame["hi"] = frame["lo"].fillna(frame["diff"]), frame["hi"].fillna(frame["diff"])
-    frame["panel"] = [_panel(str(panel), str(unit)) for panel, unit in zip(frame[facet], frame["unit"], strict=True)]
+    frame["panel"] = [with_unit(str(panel), str(unit)) for panel, unit in zip(frame[facet], frame["unit"], strict=True)]
     present = ordered(list(frame["policy"]), comparison.policies)
     frame = frame[["policy", "panel", "verdict", "diff", "lo", "hi", "interval"]]
     shown = [v for v in VERDICT_COLOURS if v in set(frame["verdict"])]
@@ -91,13 +122,19 @@ def _forest(comparison: Comparison, rows: pd.DataFrame, facet: str, title: str) 
         mark("rule", {"strokeWidth": 2, "color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
         mark("point", {"filled": True, "size": 90, "opacity": 1}, x=x, y=y, color=colour, shape=shape, tooltip=details),
     ]
-    spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
     caption = f"{capitalised(change_name(comparison))} with its unadjusted 95% CI; without one, that of the mean."
+    if not has_dots:
+        spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
+        return [Figure("differences", title, caption, spec)]
+
+    dots = [_dots(comparison, row, one.is_relative) for row, one in zip(rows.to_dict("records"), changes, strict=True)]
+    replicates = frame[["policy", "panel"]].assign(dot=dots).explode("dot").astype({"dot": float}).dropna()
+    layers = [layer | {"transform": [{"filter": "datum.verdict"}]} for layer in layers]
+    style = {"size": 36, "opacity": 0.55, "color": NEUTRAL, "yOffset": -6}
+    layers.insert(1, mark("circle", style, where="!datum.verdict", x=x | {"field": "dot"}, y=y))
+    spec = chart(pd.concat([frame, replicates]), layers, max(48, 32 * len(present)), panels="panel", independent="x")
+    caption += f" Dot: one {comparison.replicate_kinds.get(rows['workload'].iloc[0], 'seed')}."
     return [Figure("differences", title, caption, spec)]
-
-
-def _panel(title: str, unit: str) -> str:
-    return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
 
 
 def rank_plot(comparison: Comparison) -> list[Figure]:
@@ -134,8 +171,7 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
 
 
 def _p(p: float) -> str:
-    text = p_text(p)
-    return text if text.startswith("<") else f"= {text}"
+    return p_text(p) if p < LEAST_P else f"= {p_text(p)}"
 
 
 MOST_RUN_PANELS = 3

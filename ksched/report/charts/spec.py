@@ -47,6 +47,11 @@ def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:
     return [name for name in known if name in set(values)]
 
 
+def with_unit(title: str, unit: str) -> str:
+    """Add a unit to a title, unless the title names it."""
+    return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
+
+
 def change_name(comparison: Comparison) -> str:
     """Name the change that has an interval: a recorded trace has its own, and replicates have a typical one."""
     return "change" if comparison.is_resampled else "typical change"

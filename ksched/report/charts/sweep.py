@@ -9,9 +9,8 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.estimates import OBJECTIONS
 from ksched.report.analysis.grid import joined
-from ksched.report.answer.columns import HEADLINES, heading, headline_columns, rows_of
+from ksched.report.answer.columns import HEADLINES, columns_of, cost_groups, heading, rows_of
 from ksched.report.answer.differences import is_resampled
 from ksched.report.answer.record import Column
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
@@ -22,11 +21,26 @@ from ksched.report.charts.spec import (
     mark,
     number,
     tooltip,
+    with_unit,
 )
 from ksched.report.data.results import SEED_AXIS, is_number
-from ksched.report.page.numbers import has_typical, scale
+from ksched.report.page.numbers import has_typical, rounds_away, scale
 
-COLUMNS = ["line", "x", "metric", "part", "y", "lo", "hi", "baseline", "own", "verdict", "objection", "less_work"]
+COLUMNS = [
+    "line",
+    "x",
+    "metric",
+    "part",
+    "y",
+    "lo",
+    "hi",
+    "baseline",
+    "own",
+    "verdict",
+    "objection",
+    "less_work",
+    "swept",
+]
 
 
 def swept_axes(comparison: Comparison) -> list[str]:
@@ -41,7 +55,8 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
     """Return one row for each cell of the grid and metric: ``line`` names the values of all other axes, ``x`` is the
     value of ``axis``, ``y`` the baseline's mean plus the typical change, ``lo`` and ``hi`` its interval (equal
     to ``y`` where there is none), ``own`` the cell's own mean; ``baseline`` is 1 where the cell is the baseline itself,
-    ``objection`` where one withholds its verdict, and ``less_work`` where it did less work than another.
+    ``objection`` where one withholds its verdict, and ``less_work`` where it did less work than another. ``swept`` is 0
+    for a policy that does not use the axis.
 
     The interval is that of the change in the tables, so read it against the baseline it was paired with.
     """
@@ -58,7 +73,8 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[Column]) -> pd.Da
         for column in columns:
             point = _point(comparison, policy, workload, column)
             if point is not None:
-                rows += [(line, float(value), column.metric, column.part, *point, less_work) for value in values]
+                rest = (column.metric, column.part, *point, less_work, int(axis in cell))
+                rows += [(line, float(value), *rest) for value in values]
     frame = pd.DataFrame(rows, columns=COLUMNS)
     lines = list(dict.fromkeys(frame["line"]))
     order = frame["line"].map(lines.index) if len(frame) else frame["line"]
@@ -71,15 +87,18 @@ def _point(comparison: Comparison, policy: str, workload: str, column: Column) -
     if policy == comparison.baseline:
         return None if math.isnan(base) else (base, base, base, 1, own, "baseline", 0)
     row = comparison.row(policy, *key)
-    if row is None or math.isnan(base):
+    estimate = comparison.estimate(policy, *key)
+    if row is None or estimate is None or math.isnan(base):
         return None
-    has_objection = str(row["note"]).startswith(OBJECTIONS)
+    has_objection = estimate.objection is not None
     y = low = high = base + row["diff"]
     if has_typical(row) and not has_objection and not _mostly_ties(row):
         unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
         y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
     if min(row["value"], row["baseline"], y) >= 0:
         low = max(low, 0.0)
+    if row["unit"] == "%" and max(row["value"], row["baseline"]) <= 100:
+        y, low, high = (min(share, 100.0) for share in (y, low, high))
     return y, low, high, 0, own, str(row["verdict"]), int(has_objection)
 
 
@@ -88,13 +107,23 @@ def _mostly_ties(row: Mapping[str, Any]) -> bool:
     return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
 
 
-def differing(frame: pd.DataFrame, columns: Sequence[Column]) -> list[Column]:
-    """Return the columns in which the sweep is not flat."""
-    spread: Mapping[tuple[str, str], float] = {
-        (str(metric), str(part)): float(group["y"].max() - group["y"].min())
-        for (metric, part), group in frame.groupby(["metric", "part"], sort=False)
-    }
-    return [column for column in columns if spread.get((column.metric, column.part), 0.0) > 0]
+def _panels(comparison: Comparison, axis: str) -> tuple[list[Column], pd.DataFrame]:
+    """Choose the answer's metric, and those key metrics, costs and tested metrics that the axis changes."""
+    answer = comparison.answer
+    groups = [[column] for column in answer.key_columns]
+    groups += cost_groups(comparison)
+    groups += [[column] for column in columns_of(comparison, comparison.primary)]
+    frame = sweep(comparison, axis, list(dict.fromkeys(column for group in groups for column in group)))
+
+    def is_flat(column: Column) -> bool:
+        lines = rows_of(frame, column).groupby("line")["y"]
+        return all(map(rounds_away, lines.min(), lines.max()))
+
+    shown = [answer.column] if len(rows_of(frame, answer.column)) else []
+    for group in groups:
+        if not set(group) & set(shown):
+            shown += [column for column in group if not is_flat(column)][:1]
+    return shown[:HEADLINES], frame
 
 
 MOST_LINES = 12
@@ -111,26 +140,25 @@ def sweeps(comparison: Comparison) -> list[Figure]:
 
 
 def _figure(comparison: Comparison, axis: str) -> list[Figure]:
-    frame = sweep(comparison, axis, headline_columns(comparison))
-    shown = differing(frame, headline_columns(comparison))[:HEADLINES]
+    shown, frame = _panels(comparison, axis)
     lines = list(dict.fromkeys(frame["line"]))
     if not shown or len(lines) > MOST_LINES:
         return []
     panels = []
     for column in shown:
         selected = rows_of(frame, column)
-        unit = comparison.metrics[column.metric].unit
+        unit = comparison.metrics[column.metric].unit_of(column.part)
         chosen = scale(unit, *selected["y"])
         title = heading(comparison, column, marked=False)
         suffix = chosen.suffix.strip() or unit
         panels.append(
-            selected[["line", "x", "baseline", "verdict", "objection", "less_work"]]
+            selected[["line", "x", "baseline", "verdict", "objection", "less_work", "swept"]]
             .assign(**{name: selected[name] / chosen.factor for name in ("y", "lo", "hi", "own")})
-            .assign(panel=title if title.endswith(suffix) else f"{title} ({suffix})")
+            .assign(panel=with_unit(title, suffix))
         )
     data = pd.concat(panels)
     points = sorted(set(data["x"]))
-    ticks = {"values": points, "grid": False, "format": "~g", "labelOverlap": True}
+    ticks = {"values": points, "grid": False, "labelExpr": "format(datum.value, ',')", "labelOverlap": True}
     x = number("x", axis, scale=_scale(points), axis=ticks)
     y = number("y", scale={"zero": False, "padding": 8}, axis={"tickCount": 5})
     styles = line_styles("line", lines, comparison.baseline, lines)
@@ -142,8 +170,16 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
     layers = [
         mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour),
         mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
-        mark("rule", {"strokeWidth": 2}, x=x, y=y | {"field": "lo"}, y2={"field": "hi"}, color=colour),
-        mark("circle", {"size": 55, "opacity": 1}, x=x, y=y, color=colour, tooltip=details),
+        mark(
+            "rule",
+            {"strokeWidth": 2},
+            where="datum.swept",
+            x=x,
+            y=y | {"field": "lo"},
+            y2={"field": "hi"},
+            color=colour,
+        ),
+        mark("circle", {"size": 55, "opacity": 1}, where="datum.swept", x=x, y=y, color=colour, tooltip=details),
         mark("point", diamond, where="datum.baseline", x=x, y=y, color=colour),
     ]
     if axis not in comparison.compared:
@@ -172,9 +208,9 @@ def _figure(comparison: Comparison, axis: str) -> list[Figure]:
 
 def _scale(points: Sequence[float]) -> Spec:
     """Choose a logarithmic scale if the numbers span decades, linear around zero if they include it."""
-    positive = [p for p in points if p > 0]
-    if len(positive) < 2 or min(points) < 0 or max(positive) / min(positive) < WIDE_RATIO:
+    sizes = [abs(p) for p in points if p]
+    if len(sizes) < 2 or max(sizes) / min(sizes) < WIDE_RATIO:
         return {"zero": False, "padding": 12}
     if min(points) > 0:
         return {"type": "log", "padding": 12, "nice": False}
-    return {"type": "symlog", "constant": min(positive), "padding": 12, "nice": False}
+    return {"type": "symlog", "constant": min(sizes), "padding": 12, "nice": False}

@@ -313,6 +313,7 @@ report:
       n_better: [integer, "Replicates in which the policy is better; higher if no direction is better. No evidence on a resampled trace.", pairs]
       n_tied: [integer, "Replicates in which both are equal.", pairs]
       n_worse: [integer, "The other replicates.", pairs]
+      p_variants: [number, "p_typical of a primary metric, corrected for the number of variants; NaN with only one.", 0 to 1]
 
   summary:
     row: "One row per policy, workload, metric and part: each policy by itself, the baseline too."

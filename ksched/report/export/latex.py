@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.columns import other_primary_columns
+from ksched.report.answer.columns import differs, other_primary_columns
 from ksched.report.answer.record import Column
-from ksched.report.answer.sentences import assumed
+from ksched.report.answer.sentences import headline
 from ksched.report.page import tables
-from ksched.report.page.overview import describe_workloads, scope, table_notes
-from ksched.report.page.tables import Cell, Matrix, legends
+from ksched.report.page.overview import describe_workloads, metric_notes, notation
+from ksched.report.page.tables import Matrix, legends
 
-_SIGNIFICANCE = {**dict.fromkeys(("better", "worse", "higher", "lower"), "*"), "undecided": " n.s."}
 _MOST_COLUMNS = 5
-_LINE = 110
-"""The characters in ``\\scriptsize`` that fit across two columns, besides the space between cells."""
-_HEADING_LINE = 90
-"""Likewise in ``\\small``."""
+_LINE = 90
+"""The characters in ``\\small`` that fit across two columns, besides the space between cells."""
 _HEADING = 16
 """Longer headings are wrapped if their line does not fit."""
 _NAME = 24
@@ -61,12 +58,14 @@ _ACCENTS = dict(
 
 
 def main_table(comparison: Comparison) -> str:
-    """Format the main table as a ``table*`` with a caption, and further ones if the primary metrics need them.
+    """Format the main table as a ``table*`` with a caption, and further ones if policies differ in more metrics.
 
     They need the package booktabs.
     """
     columns = [*comparison.answer.columns, *other_primary_columns(comparison)]
     groups = [columns[at : at + _MOST_COLUMNS] for at in range(0, len(columns), _MOST_COLUMNS)]
+    if len(comparison.policies) > 1:
+        groups[1:] = [group for group in groups[1:] if any(differs(comparison, column) for column in group)]
     texts = [_table(comparison, group, is_first=group is groups[0]) for group in groups]
     macro = [UNICODE_MACRO] if any(r"\kschedchar" in text for text in texts) else []
     return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *texts]) + "\n"
@@ -74,63 +73,56 @@ def main_table(comparison: Comparison) -> str:
 
 def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool) -> str:
     matrix = tables.main_table(comparison, columns)
-    below = [[max(cell.small, cell.typical, key=len) + " n.s." for cell in cells] for _, cells in matrix.rows]
-    widths = [max(map(len, column)) for column in zip(matrix.columns, *below, strict=True)]
-    name_width = min(max(_width(name) for name, _ in matrix.rows), _NAME)
-    is_wide = name_width + sum(widths) > _LINE
-    rows, printed = [], ""
+    rows = []
     for name, cells in matrix.rows:
-        printed += "".join(cell.text + cell.small for cell in cells)
+        if rows:
+            rows.append(r"\addlinespace[2pt]")
         box = r"\parbox[t]{11em}{\raggedright " if _width(name) > _NAME else "{"
         rows.append(f"{box}{escape(name)}}}" + _row(["", *(cell.text for cell in cells)]))
-        changes = _lines_of_changes(cells, comparison.replicate_name, is_wide)
-        rows += [_row(line, r"\scriptsize ") for line in changes if any(line[1:])]
+        changes = [cell.small + "*" * cell.is_significant for cell in cells]
+        if any(changes):
+            rows.append(_row(["", *changes], r"\scriptsize "))
 
-    extent = scope(comparison)
+    words = headline(comparison.answer, with_advice=False)
+    caption = "Further metrics of the runs in the previous table."
+    notes = [words.limits]
     if is_first:
-        notes = [str(comparison.answer), *describe_workloads(comparison, with_load=False), extent]
-    else:
-        notes = ["Further metrics of the runs in the previous table.", *assumed(comparison.answer)]
-    notes.append(f"Changes are against {comparison.baseline}; brackets hold 95% confidence intervals.")
-    notes += [note for note in table_notes(comparison, columns, has_counts=False) if note not in extent]
-    notes.append("*: significant; n.s.: not significant after Holm correction.")
+        caption = words.lead
+        workloads = describe_workloads(comparison, with_load=False)
+        notes = [notation(comparison, has_intervals=False), *workloads, words.limits]
+    notes += metric_notes(comparison, columns)
+    printed = "".join(cell.text + cell.small for _, cells in matrix.rows for cell in cells)
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
-    caption = " ".join(filter(None, notes)).replace("`", "")
     lines = [
         r"\begin{table*}",
         r"\centering\small\setlength{\tabcolsep}{4pt}",
-        rf"\caption[Comparison of policies]{{{escape(caption)}}}",
+        rf"\caption[Comparison of policies]{{{_prose([caption])}}}",
+        r"\smallskip",
         rf"\begin{{tabular}}{{l{'r' * len(columns)}}}",
         r"\toprule",
-        _headings(matrix, name_width),
+        _headings(matrix),
         r"\midrule",
         *rows,
         r"\bottomrule",
         r"\end{tabular}",
+        rf"\par\smallskip\parbox{{\linewidth}}{{\footnotesize {_prose(notes)}}}",
         r"\end{table*}",
     ]
     return "\n".join(lines)
 
 
-def _headings(matrix: Matrix, name_width: int) -> str:
-    is_wide = name_width + sum(map(len, matrix.columns)) > _HEADING_LINE
+def _prose(sentences: Iterable[str]) -> str:
+    return escape(" ".join(filter(None, sentences)).replace("`", ""))
+
+
+def _headings(matrix: Matrix) -> str:
+    name_width = min(max(_width(name) for name, _ in matrix.rows), _NAME)
+    is_wide = name_width + sum(map(len, matrix.columns)) > _LINE
     cells = [f"{{{escape(matrix.corner.capitalize())}}}"]
     for heading in matrix.columns:
         box = r"\parbox[b]{7em}{\raggedleft " if is_wide and len(heading) > _HEADING else "{"
         cells.append(f"{box}{escape(heading)}}}")
     return " & ".join(cells) + r" \\"
-
-
-def _lines_of_changes(cells: Sequence[Cell], replicate_name: str, is_wide: bool) -> Iterator[list[str]]:
-    """Yield the lines below a policy's values, each with its label first."""
-    changes = [cell.small + _SIGNIFICANCE.get(cell.tone, "") for cell in cells]
-    for label, texts in (("change", changes), (f"typical {replicate_name}", [cell.typical for cell in cells])):
-        if not is_wide:
-            yield [label, *texts]
-            continue
-        split = [text.partition(" [") for text in texts]
-        yield [label, *(change for change, _, _ in split)]
-        yield ["", *(bracket.strip() + interval for _, bracket, interval in split)]
 
 
 def _width(name: str) -> int:

@@ -14,8 +14,9 @@ from ksched.report import charts
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer.building import cannot_separate
-from ksched.report.answer.columns import other_primary_columns
+from ksched.report.answer.columns import differs, other_primary_columns
 from ksched.report.answer.record import Column
+from ksched.report.answer.sentences import headline
 from ksched.report.cache import chart_library
 from ksched.report.data.results import Run
 from ksched.report.page import markup, validity
@@ -77,17 +78,15 @@ def render(
     overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
     own: Sequence[charts.Figure] = () if multiple else figures.get(comparison.workloads[0], ())
     own_figures = [(_figure_id(comparison, comparison.workloads[0], figure), figure) for figure in own]
-    explaining = [one for name in comparison.question.topic.figures for one in own_figures if one[1].name == name]
-    # A sweep says more than the runs at one of its points.
-    picture = overview[:1] or explaining or own_figures[:1]
+    picture = _first_screen(comparison, overview[:1], own_figures)
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
     specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
     return _template("report.html.j2").render(
         name=comparison.results.name,
         question=comparison.results.question,
-        finding=str(comparison.answer),
+        finding=headline(comparison.answer),
         method=scope(comparison),
-        notation=notation(comparison),
+        notation=notation(comparison, has_intervals=False),
         explanation=explanation(comparison),
         context=_context(comparison),
         warnings=validity.warnings(comparison),
@@ -125,6 +124,21 @@ def render(
         specs=_script_json(specs),
         bundle=_bundle(),
     )
+
+
+def _first_screen(
+    comparison: Comparison, overview: list[tuple[str, charts.Figure]], own: Sequence[tuple[str, charts.Figure]]
+) -> list[tuple[str, charts.Figure]]:
+    """Choose the figures that are not folded away: the change, what it costs, and what explains it."""
+    answer = comparison.answer
+    names = ["change"]
+    if any(finding.named_costs or finding.rival_costs or finding.chosen_from > 1 for finding in answer.findings):
+        names.append("trade_off")
+    is_alone = len(comparison.policies) == 1
+    # A sweep says more than the runs at one of its points.
+    if not overview and (is_alone or differs(comparison, answer.column)):
+        names += comparison.question.topic.figures
+    return [*(one for name in names for one in own if one[1].name == name), *overview]
 
 
 def _within_budget(

@@ -13,6 +13,7 @@ MINUS = "\N{MINUS SIGN}"
 NOTHING = "\N{EN DASH}"
 FEW = 0.01
 """Changes below this many percent are reported only as being below it."""
+LEAST_P = 0.001
 _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 60.0, "min"), (1.0, 1.0, "s"))
 
 
@@ -87,7 +88,7 @@ def row_scale(row: Mapping[str, Any]) -> Scale:
 
 def p_text(p: float) -> str:
     """Format as 0.012, or < 0.001."""
-    return NOTHING if math.isnan(p) else "< 0.001" if p < 0.001 else f"{p:.3f}"
+    return NOTHING if math.isnan(p) else f"< {LEAST_P}" if p < LEAST_P else f"{p:.3f}"
 
 
 def shared_scale(unit: str, values: Iterable[float]) -> Scale:
@@ -115,6 +116,11 @@ def separating(chosen: Scale, value: float, other: float) -> Scale:
     while chosen.digits < 6 and value != other and chosen.plain(value) == chosen.plain(other):
         chosen = replace(chosen, digits=chosen.digits + 1)
     return chosen
+
+
+def rounds_away(value: float, other: float) -> bool:
+    """Return whether two values are equal to three significant digits."""
+    return float(f"{value:.3g}") == float(f"{other:.3g}")
 
 
 def _resolving(chosen: Scale, value: float, most: int) -> Scale:

@@ -9,9 +9,9 @@ from statistics import fmean
 
 from ksched.common import nouns
 from ksched.common.significance import SIGNIFICANT
-from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
-from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS
+from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.record import Column
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
@@ -106,13 +106,16 @@ def scope(comparison: Comparison) -> str:
             is_whole = not any(runs[0].replicate for w in comparison.continuous for runs in comparison.runs[w].values())
             extent = "the whole replay, which has" if is_whole else "one replay per policy, measured in"
             opening = f"Values are those of {extent} {count} {comparison.replicate_name}s."
+            # Windows that cover the whole replay change no value and give no test.
+            if is_whole and comparison.replicate_name == "window":
+                opening = "Values are those of the whole replay."
         elif comparison.replicate_kinds.keys() == comparison.separate:
             opening = f"Values are those of the whole replay; each of its {count} periods was replayed afresh."
         elif comparison.resampled:
             units = " or ".join(dict.fromkeys(_resampled_parts(comparison, w) for w in comparison.resampled))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
             opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
-            if comparison.frame["note"].astype(str).str.startswith((FEW_BLOCKS, FEW_USERS)).any():
+            if has_reason(comparison, Reason.FEW_BLOCKS, Reason.FEW_USERS).any():
                 opening = f"Values are those of {subject}."
         sentences.append(opening)
     if fixed:
@@ -143,30 +146,36 @@ def _percentile_note(comparison: Comparison, columns: Sequence[Column]) -> list[
     return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
-def notation(comparison: Comparison) -> str:
+def notation(comparison: Comparison, *, has_intervals: bool = True) -> str:
     """Say in one sentence what the numbers below a table's values are."""
     if not len(comparison.frame):
         return ""
     text = f"Below each value is its change from {comparison.baseline} (pp: percentage points)."
     if comparison.frame["p_typical"].isna().all():
         return text
+    if not has_intervals:
+        return f"{text} *: significant; only primary metrics are tested."
     if not comparison.is_resampled:
         text += f" The typical change is that in one {comparison.replicate_name}."
     return f"{text} Brackets are 95% confidence intervals."
 
 
-def table_notes(comparison: Comparison, columns: Sequence[Column], *, has_counts: bool = True) -> list[str]:
+def table_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
     """Explain the verdicts of a table, and those of its metrics that are easily misread."""
     notes = []
     if len(comparison.frame) and comparison.frame["p_typical"].notna().any():
         notes.append(
-            f"Only primary metrics get a verdict (p < {SIGNIFICANT} after Holm correction); intervals are unadjusted."
+            f"Only primary metrics get a verdict (p < {SIGNIFICANT} after correction); intervals are unadjusted."
         )
         if not comparison.is_resampled:
-            if has_counts:
-                notes.append(f"Counts are of better, tied and worse {comparison.replicate_name}s.")
+            notes.append(f"Counts are of better, tied and worse {comparison.replicate_name}s.")
             notes.append("The typical change leaves out ties, and can differ in sign from the mean's.")
-    notes += _percentile_note(comparison, columns)
+    return [*notes, *metric_notes(comparison, columns)]
+
+
+def metric_notes(comparison: Comparison, columns: Sequence[Column]) -> list[str]:
+    """Explain those metrics of a table that are easily misread."""
+    notes = _percentile_note(comparison, columns)
     for column in columns:
         if column.metric == "makespan":
             if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import io
 import math
-import re
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -17,8 +18,10 @@ from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cells_of, column_name, differs
 from ksched.report.answer.differences import bound_of, from_baseline, gap_closed, recorded_value
-from ksched.report.answer.record import Column, Significance
+from ksched.report.answer.record import Column, Difference, Significance
+from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
+from ksched.report.data.results import POLICY_AXIS
 from ksched.report.data.windows import PERIOD
 from ksched.report.page import import_warnings, validity
 from ksched.report.page.numbers import listed
@@ -26,30 +29,54 @@ from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.tables import RECORDED, column_scale, legends, main_table, metric_cell, replicate_counts
-from ksched.report.page.terminal import STYLES
+from ksched.report.page.terminal import STYLES, answer_lines
 from ksched.result_directory.layout import CELL
 
 MOST_LINES = 26
-"""With the lines about the runs and the report's path, the command prints at most 30."""
+"""With the lines about the runs and the report's path, the command prints at most 30. A sweep adds a line per value."""
 _MOST_POLICIES = 8
 _FEWEST_POLICIES = 3
+_MOST_VARIANTS = 12
 _TITLE = 14
 _NAME, _SHORTEST_NAME = 24, 11
 _GAP = "  "
+_ELLIPSIS = "\N{HORIZONTAL ELLIPSIS}"
 _SIDES = ("left", "right", "right", "right", "left")
 """How the name, the value, the change, the typical change and the verdict are aligned."""
+
+
+class _Row(NamedTuple):
+    """A line of the table: a policy, or a dim reference such as the lower bound."""
+
+    name: str
+    value: str = ""
+    change: str = ""
+    typical: str = ""
+    counts: str = ""
+    verdict: str = ""
+    style: str = ""
+    is_policy: bool = False
+
+    @property
+    def texts(self) -> list[str]:
+        """The text in each column."""
+        return [self.name, self.value, self.change, self.typical, f"{self.counts} {self.verdict}".strip()]
+
+    def styled(self) -> list[Text]:
+        """Return its columns. Of a policy, only the change and what follows it have the colour of the verdict."""
+        return [Text(text, "" if self.is_policy and at < 2 else self.style) for at, text in enumerate(self.texts)]
 
 
 class _Block(NamedTuple):
     """The rows of one metric on one workload."""
 
     title: str
-    rows: Sequence[Sequence[Text]]
+    rows: Sequence[_Row]
 
 
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
-    headline = str(comparison.answer)
+    answer = answer_lines(comparison)
     causes = explanation(comparison)
     blocks = list(_blocks(comparison, _MOST_POLICIES))
     warnings = validity.warnings(comparison, with_notes=False)
@@ -61,7 +88,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         notes = []
     warnings = not_printed(warnings)
     losses = import_warnings.history_losses(comparison)
-    notes = [*filter(None, [scope(comparison)]), *_objections(comparison, headline), *notes]
+    notes = [*filter(None, [scope(comparison)]), *_objections(comparison), *notes]
     # These are never left out: the result holds only for that part of the public trace.
     named = [name for name in comparison.workloads if origin_of(comparison, name)][:1]
     origins = [describe_workload(comparison, name, with_load=False) for name in named]
@@ -74,18 +101,19 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
             lines.append(Text(f"! The history is incomplete: {listed(losses)}.", style="yellow"))
         if omitted := all_warnings - shown_warnings:
             lines.append(Text(f"! {count(omitted, 'more warning')}: use --verbose", style="yellow"))
-        printed = "".join(text.plain for block in blocks[:shown_blocks] for row in block.rows for text in row)
+        printed = "".join(text for block in blocks[:shown_blocks] for row in block.rows for text in row.texts)
         printed += "".join(line.plain for line in side_effects)
         dim = [*(f"{text}." for text in marks if text[0] in printed), *notes[:shown_notes], *origins]
         table = _table(_header(comparison), blocks[:shown_blocks], width)
         below = [*map(Text, causes), *lines, *(Text(text, style="dim") for text in dim)]
-        return Group(Text(headline, "bold"), "", *table, *side_effects, *[""] * bool(below), *below)
+        return Group(*answer, "", *table, *side_effects, *[""] * bool(below), *below)
 
     # `compare` has printed this warning before the runs.
     tests = len(comparison.results.experiment.get("primary") or ()) or validity.USUAL_TESTS
     few = validity.unreachable(len(comparison.seeds), tests, comparison.replicate_name, comparison.is_resampled)
     earlier = validity.NEEDS_DRAWS if comparison.continuous and comparison.replicate_name != PERIOD else few
     most_lines = MOST_LINES - math.ceil(len(f"warning: {earlier}") / width) * bool(earlier)
+    most_lines += len(_variants(comparison))
     console = Console(width=width, file=io.StringIO())
 
     def fits(*counts: int) -> bool:
@@ -106,14 +134,34 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     return screen(*shown)
 
 
-def _header(comparison: Comparison) -> list[str]:
+def _variants(comparison: Comparison) -> list[str]:
+    """List the variants from which the answer has chosen, if they are few enough to show them all."""
+    variants = []
+    for group in by_swept_policy(comparison, comparison.policies).values():
+        if len(group) > 1 and set(group) & set(comparison.answer.policies):
+            variants += group
+    return variants if len(variants) <= _MOST_VARIANTS and len(comparison.workloads) == 1 else []
+
+
+def _variant_labels(comparison: Comparison) -> dict[str, str]:
+    """Label the variants of one policy by their values alone, so that their columns fit."""
+    if len(comparison.answer.policies) > 1 or len(comparison.variants) != 1 or comparison.compared != (POLICY_AXIS,):
+        return {}
+    labels: dict[str, str] = {}
+    for policy in _variants(comparison):
+        for axis, value in swept_values(comparison, policy, comparison.workloads[0]).items():
+            labels[policy] = value if labels else f"{axis} {value}"
+    return labels
+
+
+def _header(comparison: Comparison) -> _Row:
     change = "change [95% CI]" if comparison.is_resampled and comparison.frame["typical_lo"].notna().any() else "change"
     typical = "95% CI" if comparison.replicate_name == CELL else "typical [95% CI]"
-    return ["", "value", change, typical, "" if comparison.is_resampled else "wins/ties/losses"]
+    return _Row("", "value", change, typical, "wins/ties/losses", style="bold")
 
 
-def _objections(comparison: Comparison, headline: str) -> Iterator[str]:
-    """Say why significant changes of the main metric have no verdict, unless the ``headline`` does."""
+def _objections(comparison: Comparison) -> Iterator[str]:
+    """Say why significant changes of the main metric have no verdict, unless the headline does."""
     answer = comparison.answer
     names_by_reason: dict[str, list[str]] = {}
     for policy, workload in cells_of(comparison):
@@ -121,8 +169,9 @@ def _objections(comparison: Comparison, headline: str) -> Iterator[str]:
         if difference and difference.evidence.significance is Significance.CONTRADICTED:
             where = f" on {answer.workloads[workload]}" if len(answer.workloads) > 1 else ""
             names_by_reason.setdefault(caveat(difference), []).append(f"{policy}{where}")
+    stated = {caveat(finding.result) for finding in answer.findings if len(answer.workloads) == 1}
     for reason, names in names_by_reason.items():
-        if reason not in headline.lower():
+        if reason not in stated:
             yield f"{listed(names)}: {reason}."
 
 
@@ -152,10 +201,12 @@ def _side_effects(comparison: Comparison, width: int) -> list[Text]:
         return []
     table = main_table(comparison, columns)
     titles = ["", *table.columns]
-    by_name = {name: [_shortened(name, _NAME), *(cell.text for cell in cells)] for name, cells in table.rows}
+    labels = short_labels([name for name, _ in table.rows], _NAME) | _variant_labels(comparison)
+    by_name = {name: [labels[name], *(cell.text for cell in cells)] for name, cells in table.rows}
     spare = width - max(map(len, titles))
     widths = {}
-    for name in dict.fromkeys([comparison.baseline, *answer.policies, *by_name]):
+    rivals = [cost.other for finding in answer.findings for cost in finding.rival_costs]
+    for name in dict.fromkeys([comparison.baseline, *answer.policies, *rivals, *_variants(comparison), *by_name]):
         needed = len(_GAP) + max(map(cell_len, by_name[name]))
         if needed <= spare:
             widths[name] = needed
@@ -167,7 +218,7 @@ def _side_effects(comparison: Comparison, width: int) -> list[Text]:
     return lines
 
 
-def _rows(comparison: Comparison, workload: str, column: Column, policies: int) -> list[list[Text]]:
+def _rows(comparison: Comparison, workload: str, column: Column, policies: int) -> list[_Row]:
     sign = -1 if comparison.metrics[column.metric].better == "higher" else 1
 
     def place(policy: str) -> float:
@@ -175,67 +226,74 @@ def _rows(comparison: Comparison, workload: str, column: Column, policies: int) 
         return math.inf if math.isnan(mean) else sign * mean
 
     best = sorted(comparison.policies[1:], key=place)
-    omitted = sorted(best, key=lambda policy: policy not in comparison.answer.policies)[policies - 1 :]
+    findings = comparison.answer.findings
+    named = {*comparison.answer.policies, *(finding.rival.other for finding in findings if finding.rival)}
+    kept = {*comparison.answer.policies, *_variants(comparison)}
+    omitted = sorted(best, key=lambda policy: policy not in named)[policies - 1 :]
+    omitted = [policy for policy in omitted if policy not in kept]
     if len(omitted) == 1:  # its row is no longer than the row that counts it
         omitted = []
     shown = column_scale(comparison, [column], [workload])
     rows = []
     for policy in (policy for policy in comparison.policies if policy not in omitted):
         own = metric_cell(comparison, policy, workload, column, shown)
-        style = STYLES.get(own.tone, "")
-        below = (own.small, own.typical, _verdict(comparison, policy, workload, column))
-        rows.append([Text(policy), Text(own.text), *(Text(text, style) for text in below)])
+        row = _Row(policy, own.text, own.with_interval or own.small, own.typical, is_policy=True)
+        difference = from_baseline(comparison, policy, workload, column)
+        if difference and difference.verdict != "equal":
+            row = row._replace(counts=replicate_counts(difference), verdict=_verdict(difference))
+        rows.append(row._replace(style=STYLES.get(own.tone, "")))
     if omitted:
-        rows.append([Text(f"{len(omitted)} more", "dim")])
+        rows.append(_Row(f"{len(omitted)} more", style="dim"))
     if not math.isnan(recorded := recorded_value(comparison, workload, column)):
-        rows.append([Text(RECORDED, "dim"), Text(shown.value(recorded), "dim")])
+        rows.append(_Row(RECORDED, shown.value(recorded), style="dim"))
     if column == comparison.answer.column and not math.isnan(bound := bound_of(comparison, workload, column)):
         closed = gap_closed(comparison, best[0], workload, column, bound) if best else math.nan
         share = f"best closes {closed:.0%} of gap" if closed > 0 else ""
-        rows.append([Text(text, "dim") for text in ("lower bound", shown.value(bound), "", share)])
+        rows.append(_Row("lower bound", shown.value(bound), typical=share, style="dim"))
     return rows
 
 
-def _verdict(comparison: Comparison, policy: str, workload: str, column: Column) -> str:
-    difference = from_baseline(comparison, policy, workload, column)
-    if difference is None or difference.verdict == "equal":
-        return ""
-    verdict = "no verdict" if difference.verdict == "undecided" else VERDICT_NAMES[difference.verdict]
+def _verdict(difference: Difference) -> str:
     if math.isnan(difference.evidence.p_holm):
-        verdict = ""
-    return f"{replicate_counts(difference)} {verdict}".strip()
+        return ""
+    return "no verdict" if difference.verdict == "undecided" else VERDICT_NAMES[difference.verdict]
 
 
-def _table(header: Sequence[str], blocks: Sequence[_Block], width: int) -> list[Text]:
-    """Lay out the lines. If they are too wide, titles go above their rows, and then names and counts give way."""
+def _spare(rows: Sequence[_Row], width: int) -> int:
+    """Return the width that is left for the names."""
+    _, *columns = zip(*(row.texts for row in rows), strict=True)
+    return width - sum(max(map(cell_len, column)) + len(_GAP) for column in columns)
 
-    def padded(row: Sequence[Text]) -> list[Text]:
-        return [*(text.copy() for text in row), *(Text() for _ in range(len(_SIDES) - len(row)))]
 
-    bodies = [list(map(padded, block.rows)) for block in blocks]
-    body_rows = [row for body in bodies for row in body]
-    # The last two columns have a heading only if a policy has such a figure.
-    has_figures = [at < 3 or any(re.search(r"]|\d/", row[at].plain) for row in body_rows) for at in range(len(_SIDES))]
-    head = [Text(text if is_used else "", "bold") for text, is_used in zip(header, has_figures, strict=True)]
-    rows = [head, *body_rows]
+def _fitted(header: _Row, body: Sequence[_Row], width: int) -> list[_Row]:
+    """Return the header and the rows. If they are too wide, names, counts and then intervals give way."""
+    if not any(row.typical for row in body if row.is_policy):
+        header = header._replace(typical="")
+    if not any(row.counts for row in body):
+        header = header._replace(counts="")
+    rows = [header, *body]
+    if _spare(rows, width) < _SHORTEST_NAME:
+        rows = [row._replace(counts="") for row in rows]
+    if _spare(rows, width) < _SHORTEST_NAME:
+        rows = [row._replace(typical="") for row in rows]
+    longest = max(_SHORTEST_NAME, min(_NAME, _spare(rows, width)))
+    labels = short_labels([row.name for row in rows], longest)
+    return [row._replace(name=labels[row.name]) for row in rows]
 
-    def spare() -> int:
-        return width - sum(max(row[at].cell_len for row in rows) + len(_GAP) for at in range(1, len(_SIDES)))
 
-    if spare() < _SHORTEST_NAME:
-        for row in rows:
-            row[-1].plain = re.sub(r"^\w+/\w+/\w+ ?", "", row[-1].plain)
-    if spare() < _SHORTEST_NAME:
-        for row in rows:
-            row[-2].plain = ""
-    longest = max(_SHORTEST_NAME, min(_NAME, spare()))
-    for row in rows:
-        row[0].plain = _shortened(row[0].plain, longest)
+def _table(header: _Row, blocks: Sequence[_Block], width: int) -> list[Text]:
+    """Lay out the lines. A title stands beside its rows if there is space, and otherwise above them."""
+    fitted = _fitted(header, [row for block in blocks for row in block.rows], width)
+    spare = _spare(fitted, width)
+    rows = [row.styled() for row in fitted]
+    remaining = iter(rows)
+    head = next(remaining)
+    bodies = [[next(remaining) for _ in block.rows] for block in blocks]
     widths = [max(row[at].cell_len for row in rows) for at in range(len(_SIDES))]
     console = Console(file=io.StringIO())
     titles = [[line.plain.rstrip() for line in Text(block.title).wrap(console, _TITLE)] for block in blocks]
     margin = max((cell_len(line) for lines in titles for line in lines), default=0) + len(_GAP)
-    if margin > spare() - widths[0] or any(len(lines) > len(body) for lines, body in zip(titles, bodies, strict=True)):
+    if margin > spare - widths[0] or any(len(lines) > len(body) for lines, body in zip(titles, bodies, strict=True)):
         margin = 0
 
     def line(title: str, row: Sequence[Text]) -> Text:
@@ -246,7 +304,7 @@ def _table(header: Sequence[str], blocks: Sequence[_Block], width: int) -> list[
         found.rstrip()
         return found
 
-    if not margin and len(blocks) == 1 and cell_len(blocks[0].title) <= spare():
+    if not margin and len(blocks) == 1 and cell_len(blocks[0].title) <= spare:
         head[0].plain = blocks[0].title
         widths[0] = max(widths[0], head[0].cell_len)
         return [line("", row) for row in rows]
@@ -257,7 +315,27 @@ def _table(header: Sequence[str], blocks: Sequence[_Block], width: int) -> list[
     return lines
 
 
-def _shortened(name: str, longest: int) -> str:
-    """Leave out the middle of a long name, since variants differ at the end."""
+def short_labels(names: Iterable[str], longest: int) -> dict[str, str]:
+    """Shorten names to ``longest`` characters. Different names never get the same label, even if it is then longer."""
+    alike: dict[str, list[str]] = {}
+    for name in dict.fromkeys(names):
+        alike.setdefault(_without_middle(name, longest), []).append(name)
+    labels = {}
+    for label, group in alike.items():
+        if len(group) == 1:
+            labels[group[0]] = label
+            continue
+        # These differ in the middle, so their labels resume shortly before that.
+        head = group[0][: longest // 4] + _ELLIPSIS
+        shared = next(at for at, letters in enumerate(zip_longest(*group)) if len(set(letters)) > 1)
+        resume = max(shared - longest // 4, len(head))
+        for name in group:
+            label = head + name[resume:]
+            labels[name] = label if len(label) <= longest else label[: longest - 1] + _ELLIPSIS
+    uses = Counter(labels.values())
+    return {name: label if uses[label] == 1 else name for name, label in labels.items()}
+
+
+def _without_middle(name: str, longest: int) -> str:
     end = longest // 2
-    return name if len(name) <= longest else f"{name[: longest - end - 1]}\N{HORIZONTAL ELLIPSIS}{name[-end:]}"
+    return name if len(name) <= longest else name[: longest - end - 1] + _ELLIPSIS + name[-end:]

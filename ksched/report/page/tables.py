@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -10,9 +11,11 @@ from typing import Any
 import pandas as pd
 
 from ksched.question import FILL
-from ksched.report.analysis.comparison import UNDER_BOTH, Comparison
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.rules import difference_in_rules
+from ksched.report.analysis.work import Shortfall, rules_by_seed, shortfall
 from ksched.report.answer.columns import columns_of, headline_columns
-from ksched.report.answer.differences import from_baseline, recorded_value
+from ksched.report.answer.differences import VERDICTS, from_baseline, recorded_value
 from ksched.report.answer.record import Column, Difference
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.charts.figure import Figure
@@ -44,7 +47,9 @@ RECORDED = "recorded"
 class Cell:
     """One cell of a matrix: main text, a smaller second line, its colour, a tooltip and the verdict in words.
 
-    Below a value, the second line is the change from the baseline's. ``typical`` is the test's own estimate.
+    Below a value, the second line is the change from the baseline's. The page and LaTeX show no more than these two.
+    A terminal has no chart for the interval: it adds ``typical``, the test's own estimate, and shows ``with_interval``
+    for the change if the interval is that of the change itself.
     """
 
     text: str
@@ -53,6 +58,12 @@ class Cell:
     hint: str = ""
     verdict: str = ""
     typical: str = ""
+    with_interval: str = ""
+
+    @property
+    def is_significant(self) -> bool:
+        """Whether its change has a verdict."""
+        return self.tone in VERDICTS
 
 
 @dataclass(frozen=True)
@@ -103,10 +114,15 @@ def column_scale(comparison: Comparison, columns: Sequence[Column], workloads: S
     """Choose one scale for the values of all policies in ``columns``, which have the same unit."""
     means = [comparison.mean(p, w, c.metric, c.part) for c in columns for w in workloads for p in comparison.policies]
     shown = shared_scale(comparison.metrics[columns[0].metric].unit_of(columns[0].part), means)
-    # A cost that the answer names must be visible.
-    for cost in (cost for finding in comparison.answer.findings for cost in finding.costs):
-        if cost.column in columns:
-            shown = separating(shown, cost.value, cost.other_value)
+    # A difference that the answer names must be visible, and so must one that has a verdict.
+    for finding in comparison.answer.findings:
+        for named in (finding.result, finding.rival, *finding.costs, *finding.rival_costs):
+            if named and named.column in columns and named.workload in workloads and not named.is_zero:
+                shown = separating(shown, named.value, named.other_value)
+    for policy, workload, column in itertools.product(comparison.policies, workloads, columns):
+        row = comparison.row(policy, workload, column.metric, column.part)
+        if row and row["verdict"] in VERDICTS:
+            shown = separating(shown, row["value"], row["baseline"])
     return shown
 
 
@@ -175,11 +191,14 @@ def metric_cell(comparison: Comparison, policy: str, workload: str, column: Colu
     # The values come from the cells that are tested, so a second estimate of their change would only confuse.
     if evidence.typical is not None and comparison.replicate_name == CELL:
         typical = f"[{range_text(evidence.typical, difference.unit)}]"
+    work_mark = _work_mark(comparison, row)
+    interval = f"95% CI: {range_text(evidence.typical, difference.unit)}" if evidence.typical else ""
+    hint = "; ".join(filter(None, [verdict, interval, _hint(row)]))
+    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical)
     # The interval of a resampled trace belongs to its own change.
-    if evidence.is_resampled and typical.startswith(f"{between} "):
-        between = typical
-        typical = ""
-    return Cell(own, between + _work_mark(comparison, row), difference.verdict, _hint(row), verdict, typical)
+    if evidence.is_resampled and evidence.typical and evidence.typical.is_relative == difference.change.is_relative:
+        return replace(cell, typical="", with_interval=typical + work_mark)
+    return cell
 
 
 def verdict_text(difference: Difference) -> str:
@@ -210,8 +229,14 @@ def _work_mark(comparison: Comparison, row: Mapping[Any, Any]) -> str:
     """
     if row["comparable"]:
         return ""
-    is_about_idling = comparison.question.topic is FILL and row["family"] != "primary" and "less work" in row["note"]
-    return "" if is_about_idling else UNEQUAL_WORK
+    if comparison.question.topic is not FILL or row["family"] == "primary":
+        return UNEQUAL_WORK
+    favoured, other = (comparison.work[side, row["workload"]] for side in (row["policy"], comparison.baseline))
+    if difference_in_rules(rules_by_seed(favoured), rules_by_seed(other)):
+        return UNEQUAL_WORK
+    if (row["diff"] > 0) != (row["better"] == "higher"):
+        favoured, other = other, favoured
+    return "" if isinstance(shortfall(favoured, other), Shortfall) else UNEQUAL_WORK
 
 
 def legends(comparison: Comparison) -> list[str]:
@@ -225,7 +250,7 @@ def legends(comparison: Comparison) -> list[str]:
 
 
 def _hint(row: Mapping[str, Any]) -> str:
-    labels = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p"}
+    labels = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p", "p_variants": "p among variants"}
     parts = [f"{label}: {p_text(row[key])}" for key, label in labels.items() if not math.isnan(row[key])]
     return "; ".join(filter(None, [*parts, str(row["note"])]))
 
@@ -347,7 +372,9 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
 def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Scale) -> list[list[str]]:
     others = [(policy, comparison.row(policy, workload, *key)) for policy in comparison.policies[1:]]
     base = shown.plain(comparison.mean(comparison.baseline, workload, *key))
-    if all(row is not None and row["verdict"] == "equal" and UNDER_BOTH not in row["note"] for _, row in others):
+    estimates = (comparison.estimate(policy, workload, *key) for policy, _ in others)
+    is_of_all_pods = not any(estimate and estimate.common for estimate in estimates)
+    if is_of_all_pods and all(row is not None and row["verdict"] == "equal" for _, row in others):
         return [["all", base]]
     rows = []
     for policy, row in others:

@@ -14,6 +14,7 @@ from ksched.common.plugin_warnings import not_printed
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
 from ksched.report.answer.columns import other_primary_columns
+from ksched.report.answer.sentences import headline
 from ksched.report.page import validity
 from ksched.report.page.overview import describe_workloads, notation, policy_descriptions, scope, table_notes
 from ksched.report.page.sections.explanation import explanation
@@ -60,7 +61,7 @@ def comparison_table(
         pack ...
         Workload generated (synthetic): 38 jobs (40 pods) on 6 nodes of ...
     """
-    parts: list[RenderableType] = [Text(str(comparison.answer), style="bold")]
+    parts: list[RenderableType] = [*answer_lines(comparison)]
     parts += map(Text, explanation(comparison))
     parts += [Text(f"! {text}", style="yellow") for text in not_printed(validity.warnings(comparison))]
     if comparison.results.question:
@@ -83,6 +84,12 @@ def comparison_table(
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
     parts.append(Text(" ".join(filter(None, notes)), style="dim"))
     return Group(*parts, *divergence_lines(comparison, divergence))
+
+
+def answer_lines(comparison: Comparison) -> list[Text]:
+    """Set the result, the evidence and the cost in bold, above their context."""
+    words = headline(comparison.answer)
+    return [Text(text, style) for text, style in ((words.lead, "bold"), (words.context, "")) if text]
 
 
 def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None) -> list[Text]:
@@ -122,7 +129,8 @@ def _tables(matrix: Matrix, width: int) -> list[Table]:
     for i in range(len(matrix.columns)):
         needed = (
             max(
-                _LEAST_COLUMN, *(len(text) for _, row in rows for text in (row[i].text, row[i].small, _typical(row[i])))
+                _LEAST_COLUMN,
+                *(len(text) for _, row in rows for text in (row[i].text, _change(row[i]), _typical(row[i]))),
             )
             + _GAP
         )
@@ -143,10 +151,14 @@ def _tables(matrix: Matrix, width: int) -> list[Table]:
     return tables
 
 
+def _change(cell: Cell) -> str:
+    return cell.with_interval or cell.small
+
+
 def _typical(cell: Cell) -> str:
     return cell.typical and f"typical {cell.typical}"
 
 
 def _cell(cell: Cell) -> Text:
-    below = "".join(f"\n{line}" for line in (cell.small, _typical(cell), cell.verdict.replace("p = ", "p=")) if line)
+    below = "".join(f"\n{line}" for line in (_change(cell), _typical(cell), cell.verdict.replace("p = ", "p=")) if line)
     return Text.assemble(cell.text, (below, STYLES.get(cell.tone, "dim")))

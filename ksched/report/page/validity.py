@@ -12,10 +12,9 @@ from ksched.common.plugin_warnings import ABOVE_RATE_LIMIT
 from ksched.common.significance import fewest_replicates
 from ksched.question import SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
-from ksched.report.analysis.comparison import PRIMARY, Comparison
+from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
-from ksched.report.analysis.estimates import FEW_BLOCKS, FEW_USERS, WINDOWS
-from ksched.report.analysis.periods import CONGESTED, UNTESTED_METRIC
+from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.building import cannot_separate
 from ksched.report.data.results import Results
@@ -24,7 +23,7 @@ from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.trace_bootstrap import FEWEST_DRAWS
 
-NEEDS_DRAWS = "windows give no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"
+NEEDS_DRAWS = "a single replay gives no verdict; for one, use `replicates: {periods: 12}`, `{draws: 12}` or --draws 12"
 _USE_DRAWS = "for one, resample the trace with `replicates: {draws: 12}` or --draws 12"
 USUAL_TESTS = 5
 """The default primary metrics, less the two counts of pods that usually tie."""
@@ -210,15 +209,15 @@ def _same_outcome(comparison: Comparison) -> list[str]:
 
 
 def _replication(comparison: Comparison) -> list[str]:
-    decided = comparison.frame[comparison.frame["diff"] != 0]
+    differs = comparison.frame["diff"] != 0
     if len(comparison.frame) and (comparison.frame["n"] == 1).all():
         return [f"One {comparison.replicate_name} only: there are no confidence intervals or significance tests."]
-    if len(decided) and decided["note"].astype(str).str.startswith("no replication").all():
+    if differs.any() and has_reason(comparison, Reason.NO_REPLICATION)[differs].all():
         if _measured_in_part(comparison, comparison.workloads):
             return [f"Every {comparison.replicate_name} gives the same differences, which have no confidence interval."]
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
-    is_untestable = decided["note"].astype(str).str.startswith((WINDOWS, CONGESTED, UNTESTED_METRIC))
-    rows = decided[(decided["family"] == PRIMARY) & ~is_untestable]
+    is_untestable = has_reason(comparison, Reason.WINDOWS, Reason.CONGESTED, Reason.UNTESTED_METRIC)
+    rows = comparison.frame[differs & (comparison.frame["family"] == PRIMARY) & ~is_untestable]
     if not len(rows) or comparison.question.topic is SNAPSHOT:
         return []
     tests = min(comparison.test_count(*cell) for cell in zip(rows["policy"], rows["workload"], strict=True))
@@ -252,23 +251,23 @@ def _measured_in_part(comparison: Comparison, workloads: Iterable[str]) -> bool:
 def _windows(comparison: Comparison) -> list[str]:
     """Warn about windows that were replayed separately, and about replicates that give no verdict."""
     found = method_warnings(comparison.results)
-    if comparison.frame["note"].astype(str).str.startswith(WINDOWS).any():
+    if has_reason(comparison, Reason.WINDOWS).any():
         found.append(f"{capitalised(NEEDS_DRAWS)}.")
     found += _periods(comparison)
-    for reason in (FEW_BLOCKS, FEW_USERS):
-        if comparison.frame["note"].astype(str).str.startswith(reason).any():
+    for reason in (Reason.FEW_BLOCKS, Reason.FEW_USERS):
+        if has_reason(comparison, reason).any():
             found.append(f"There is no verdict, because {reason}.")
     return found
 
 
 def _periods(comparison: Comparison) -> list[str]:
     """Warn of the primary differences that periods cannot test, and name the remedy."""
-    rows = comparison.frame[comparison.frame["family"] == PRIMARY]
-    notes = rows["note"].astype(str)
+    rows = comparison.frame
+    is_primary = rows["family"] == PRIMARY
     warnings = []
-    if congested := list(rows["policy"][notes.str.startswith(CONGESTED)].unique()):
-        warnings.append(f"No verdict on {listed(congested)}: {CONGESTED}. {capitalised(_USE_DRAWS)}.")
-    untested = rows["metric"][notes.str.startswith(UNTESTED_METRIC)]
+    if congested := list(rows["policy"][is_primary & has_reason(comparison, Reason.CONGESTED)].unique()):
+        warnings.append(f"No verdict on {listed(congested)}: {Reason.CONGESTED}. {capitalised(_USE_DRAWS)}.")
+    untested = rows["metric"][is_primary & has_reason(comparison, Reason.UNTESTED_METRIC)]
     if not comparison.declared:
         untested = untested[untested == comparison.question.metric]
     if text := untested_by_periods([comparison.metrics[name] for name in untested], comparison.replicate_name):
@@ -294,10 +293,13 @@ def tested_text(comparison: Comparison) -> str:
     if not names:
         return "No primary metric has a value, so no difference was tested."
     chosen = "from the experiment file" if comparison.declared else "the default set"
-    return (
+    text = (
         f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory. "
         "A metric that restates another, or ties too often to be significant, adds no test."
     )
+    if comparison.frame["p_variants"].notna().any():
+        text += " A verdict must also pass the correction for the number of variants."
+    return text
 
 
 def describe_seed_variation(comparison: Comparison) -> str:

@@ -200,7 +200,7 @@ def permutation_p(differences: npt.ArrayLike, *, key: str = "", signings: int = 
     # Sums that are equal but for the order of addition count as equally extreme.
     extreme = abs(float(d.sum())) - 1e-12 * float(size.sum())
     if len(d) <= MOST_EXACT:
-        sums = 2 * (_all_signs(len(d)) @ size) - size.sum()
+        sums = 2 * (all_signs(len(d)) @ size) - size.sum()
         return float(np.mean(np.abs(sums) >= extreme))
     rng = resampling_generator(f"{key}\0signs")
     rows = max(1, _BATCH // len(d))
@@ -237,14 +237,14 @@ def wilcoxon_p(differences: npt.ArrayLike) -> float:
         return float(stats.wilcoxon(d).pvalue)
     # Exact with ties too, by all 2**n assignments of signs; scipy's exact method is much slower.
     doubled = np.rint(2 * midranks(np.abs(d))).astype(np.int64)
-    sums = _all_signs(len(d)) @ doubled
+    sums = all_signs(len(d)) @ doubled
     middle = doubled.sum()
     observed = abs(2 * doubled[d > 0].sum() - middle)
     return float(np.mean(np.abs(2 * sums - middle) >= observed))
 
 
 @cache
-def _all_signs(n: int) -> npt.NDArray[np.int64]:
+def all_signs(n: int) -> npt.NDArray[np.int64]:
     """Enumerate all 2**n rows of n zeros and ones."""
     return (np.arange(2**n)[:, None] >> np.arange(n)) & 1
 

@@ -63,15 +63,13 @@ def typical_change(
         confidence: The confidence level.
     """
     x, y = pairs(values, baseline)
-    changes = differences(x, y)
+    changes, relative = paired_changes(x, y, relative=relative, offset=offset)
     differs = changes != 0
     n = int(differs.sum())
     tied = len(x) - n
     if not n:
         return TypicalChange(tied=tied)
-    log_ratios = _log_ratios(x[differs], y[differs], offset) if relative else None
-    relative = log_ratios is not None
-    changes = np.sort(changes[differs] if log_ratios is None else log_ratios)
+    changes = np.sort(changes[differs])
     total = n * (n + 1) // 2
     outside = _outside(n, confidence)
     first, second, low, high = _walsh(changes, [(total - 1) // 2, total // 2, outside, total - 1 - outside])
@@ -84,6 +82,19 @@ def typical_change(
     estimate, low, high = (100 * math.expm1(one) if relative else one for one in ((first + second) / 2, low, high))
     lower = int((changes < 0).sum())
     return TypicalChange(estimate, low, high, relative, p, 2 * _null_cdf(n, 0), lower, tied, n - lower)
+
+
+def paired_changes(x: Floats, y: Floats, *, relative: bool, offset: float) -> tuple[Floats, bool]:
+    """Return the change in each pair as :func:`typical_change` tests it, and whether these are log ratios."""
+    changes = differences(x, y)
+    differs = changes != 0
+    if not relative or not differs.any():
+        return changes, False
+    log_ratios = _log_ratios(x[differs], y[differs], offset)
+    if log_ratios is None:
+        return changes, False
+    changes[differs] = log_ratios
+    return changes, True
 
 
 def _log_ratios(x: Floats, y: Floats, offset: float) -> Floats | None:

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pandas as pd
 
 from ksched.report.analysis.collection import Collected
-from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _estimates, _frame
+from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _among_variants, _estimates, _frame
 from ksched.report.analysis.work import Work
 from ksched.report.metrics.registry import all_metrics
 
@@ -22,6 +22,7 @@ def invented(
     primary: Sequence[str] | None = None,
     question: str = "",
     work: Mapping[str, Work] | None = None,
+    focus: Sequence[str] = (),
 ) -> Comparison:
     """``values``, or workload -> values. ``primary``: the metrics that are tested, by default all."""
     first = next(iter(next(iter(values.values())).values()))
@@ -50,14 +51,16 @@ def invented(
         of=lambda workload: [], continuous=set(), separate=set(), resampled=set(), baseline=policies[0]
     )
     estimates = _estimates(grid, known, frame, Collected())
+    estimates |= _among_variants(focus or policies, known, tested, frame, estimates)
     comparison = Comparison(
         results=SimpleNamespace(
-            experiment={}, plan={}, axes={}, finished=[run], failed=(), planned=1, stopped="", question=question
+            experiment={}, plan={"focus": focus}, axes={}, finished=[run], failed=(), planned=1, stopped="",
+            question=question,
         ),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
         frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,
-        per_run=per_run,
+        per_run=per_run, cells={(p, w): {"policy": p} for p in policies for w in by_workload},
         overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done, _estimates=estimates,
     )  # fmt: skip
     comparison.__dict__["runs"] = {workload: {} for workload in by_workload}

@@ -126,8 +126,8 @@ FAMILY = [
 
 def test_holm_runs_over_a_family_and_counts_restatements_once() -> None:
     rows = [
-        {"shape": _shape(d), "p_typical": p, "can_reject": len(d) > 1 and all(d), "diff": sum(d), "note": ""}
-        | {"better": "none", "family": "primary"}
+        {"shape": _shape(d), "p_typical": p, "can_reject": len(d) > 1 and all(d), "diff": sum(d)}
+        | {"better": "none", "family": "primary", "obstacle": None, "objection": None, "p_variants": math.nan}
         for _, d, p, _ in FAMILY
     ]
     beside = {"shape": (1.0,), "p_typical": 1e-9, "diff": 1.0, "note": "", "better": "lower", "family": "secondary"}

@@ -8,8 +8,8 @@ from scipy import stats
 
 import ksched
 from ksched.errors import InputError
-from ksched.report.analysis.estimates import OPPOSITE_REPLAY
-from ksched.report.analysis.periods import CONGESTED, UNTESTED_METRIC, period_waits
+from ksched.report.analysis.periods import period_waits
+from ksched.report.analysis.reasons import Reason
 from ksched.report.data.results import RunTables
 from ksched.report.page.screen import one_screen
 from tests.benchmarks.period_rates import coin_trace, procedure
@@ -52,25 +52,25 @@ def test_the_change_is_the_whole_replays_and_the_test_is_over_periods():
     assert (row["verdict"], row["n_better"], row["n_worse"]) == ("better", 10, 1)
     assert "10 of 11 periods" in finding(comparison)
     untested = row_of(comparison, "job_completion_p999")
-    assert (untested["verdict"], untested["note"]) == ("untested", UNTESTED_METRIC)
+    assert (untested["verdict"], untested["note"]) == ("untested", Reason.UNTESTED_METRIC)
 
 
 def test_no_verdict_contradicts_the_whole_replay():
     row = row_of(evaluate(pairs([(300, 600), *[(10, 1)] * 11])))
     assert row["p_typical"] < 0.05 and row["typical"] < 0 < row["diff"]
-    assert (row["verdict"], row["note"]) == ("undecided", OPPOSITE_REPLAY)
+    assert (row["verdict"], row["note"]) == ("undecided", Reason.OPPOSITE_REPLAY)
 
 
 def test_the_screen_says_why_a_rival_has_no_verdict(capsys):
     policies = {"oldest": "Fifo", "mine": {}, "newest": Newest}
     comparison = evaluate(pairs([(300, 600), *[(10, 1)] * 11]), policies, focus=["mine"])
     Console(width=200).print(one_screen(comparison, 200))
-    assert f"newest: no verdict, because {OPPOSITE_REPLAY}" in capsys.readouterr().out
+    assert f"newest: no verdict, because {Reason.OPPOSITE_REPLAY}" in capsys.readouterr().out
 
 
 def test_a_backlog_that_outlasts_the_periods_gives_no_verdict():
     row = row_of(evaluate(pairs([(3000, 100)] * 12)))
-    assert (row["verdict"], row["note"]) == ("untested", CONGESTED)
+    assert (row["verdict"], row["note"]) == ("untested", Reason.CONGESTED)
     assert np.isnan(row["typical_lo"])
 
 

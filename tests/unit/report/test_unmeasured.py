@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 import ksched
-from ksched.report.analysis.estimates import NOT_OVERALL
+from ksched.report.analysis.reasons import Reason
 from ksched.traces import from_jobs, write_trace
 from tests.unit.report.answers import finding
 from tests.unit.traces.services import with_services
@@ -172,4 +172,4 @@ def test_a_significant_gain_of_the_measured_jobs_has_no_verdict():
     comparison = ksched.evaluate(policies, trace, primary=["job_wait_mean"], **QUIET).comparison
     row = comparison.row("hold", comparison.workloads[0], "job_wait_mean")
     assert row["p_holm"] < 0.05 and row["typical"] < 0
-    assert row["verdict"] == "undecided" and row["note"].startswith(NOT_OVERALL)
+    assert row["verdict"] == "undecided" and row["note"].startswith(Reason.NOT_OVERALL)

@@ -10,7 +10,7 @@ from rich.console import Console
 from scipy import stats
 
 import ksched
-from ksched.report.analysis.estimates import FEW_INCIDENTS, FEW_USERS, OPPOSITE_MEANS
+from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.differences import gap_closed
 from ksched.report.answer.record import Column
 from ksched.report.export.latex import escape, main_table
@@ -53,8 +53,8 @@ def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
     row = wait_row(comparison)
     assert (row["n_better"], row["n_worse"]) == (18, 2)
     assert row["diff"] > 1000 and row["typical_hi"] < 0 and row["p_holm"] < 0.05
-    assert row["verdict"] == "undecided" and row["note"].startswith(OPPOSITE_MEANS)
-    assert OPPOSITE_MEANS in finding(comparison) and "is better" not in finding(comparison)
+    assert row["verdict"] == "undecided" and row["note"].startswith(Reason.OPPOSITE_MEANS)
+    assert Reason.OPPOSITE_MEANS in finding(comparison) and "is better" not in finding(comparison)
 
 
 @pytest.mark.parametrize(("factor", "opening"), [(0.5, " Cost: "), (2, " It also has ")])
@@ -113,7 +113,7 @@ def test_a_few_incidents_give_no_verdict(incidents, verdict):
     assert row["verdict"] == verdict
     assert ("is better" in finding(comparison)) == (verdict == "better")
     if incidents == 3:
-        assert row["p_holm"] < 0.05 and FEW_INCIDENTS in finding(comparison)
+        assert row["p_holm"] < 0.05 and Reason.FEW_INCIDENTS in finding(comparison)
 
 
 @pytest.mark.parametrize("users", [6, 7])
@@ -122,7 +122,7 @@ def test_draws_of_users_need_seven_of_them(users):
     replicates = {"draws": 6, "resample": "users"}
     comparison = evaluate(POLICIES, jobs, primary=["job_wait_mean"], replicates=replicates).comparison
     assert (wait_row(comparison)["verdict"] == "untested") == (users < 7)
-    assert (FEW_USERS in finding(comparison)) == (users < 7)
+    assert (Reason.FEW_USERS in finding(comparison)) == (users < 7)
 
 
 @pytest.fixture(scope="module")

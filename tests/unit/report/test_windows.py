@@ -13,7 +13,7 @@ from ksched.cli.app import app
 from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
-from ksched.report.analysis import estimates
+from ksched.report.analysis.reasons import Reason
 from ksched.report.charts.by_policy import by_seed
 from ksched.report.page import validity
 from ksched.report.page.sections.explanation import explanation
@@ -69,9 +69,9 @@ def test_a_window_has_its_own_jobs_and_the_backlog_of_the_earlier_ones(overloade
 @pytest.mark.slow
 def test_windows_have_no_verdict_and_the_report_says_why(overloaded, tmp_path):
     row = overloaded.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, estimates.WINDOWS)
+    assert (row["verdict"], row["diff"], row["note"]) == ("untested", 0, Reason.WINDOWS)
     text = " ".join(repr(overloaded).split())
-    assert "Windows give no verdict" in text and "not significant" not in text
+    assert "A single replay gives no verdict" in text and "not significant" not in text
     assert "2 of 2" in overloaded.report(tmp_path, figures=False).read_text()
 
 
@@ -222,7 +222,7 @@ def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloade
     directory, calls = shutil.copytree(overloaded.directory, tmp_path / "results"), []
 
     def write_report(directory, *, comparison, figures):
-        calls.append((figures, "Windows give no verdict" in " ".join(capsys.readouterr().out.split())))
+        calls.append((figures, "A single replay gives no verdict" in " ".join(capsys.readouterr().out.split())))
 
     monkeypatch.setattr("ksched.report.write.write_report", write_report)
     monkeypatch.setattr("ksched.report.cache.is_cacheable", lambda experiment: False)

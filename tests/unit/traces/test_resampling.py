@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.report.analysis.estimates import TUNED_ON_TRACE
+from ksched.report.analysis.reasons import Reason
 from ksched.traces import from_jobs, load_trace, write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 
@@ -229,7 +229,7 @@ def test_a_search_on_other_draws_of_the_same_trace_gets_no_verdict(folder, tmp_p
     assert {run.seed for run in tuned.sweep.results.finished} == set(range(7))
     assert tuned.trials["job_wait_mean"].max() < 0
     row = ksched.compare(tuned.sweep.results).frame.query("metric == 'job_wait_mean'").iloc[0]
-    assert row["p_holm"] < 0.05 and row["verdict"] == "undecided" and row["note"].startswith(TUNED_ON_TRACE)
+    assert row["p_holm"] < 0.05 and row["verdict"] == "undecided" and row["note"].startswith(Reason.TUNED_ON_TRACE)
 
 
 @pytest.mark.sample(1)

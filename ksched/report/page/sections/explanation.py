@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import pandas as pd
 
@@ -12,8 +12,10 @@ from ksched.report.analysis.causes import SPLIT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import column_name, columns_of
-from ksched.report.answer.differences import bound_of, gap_closed
+from ksched.report.answer.differences import between, bound_of, gap_closed
 from ksched.report.answer.leaders import gaps_beside, overtakers
+from ksched.report.answer.selection import best_of, costs_against
+from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import category, chart, mark, number, tooltip
 from ksched.report.page.numbers import NOTHING, capitalised, scale
@@ -173,15 +175,34 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
         place = f" on {workload}" if len(comparison.workloads) > 1 else ""
         for family, losses in list(_variants(comparison, workload).items())[:MOST_NAMED]:
             best = [policy for policy, loss in losses.items() if loss == min(losses.values())]
+            chosen = best_of(comparison, list(losses), column, [workload])
             if overtakers(comparison, workload, column, best[0], losses):
                 yield f"The measured jobs and all jobs disagree on the best variant of {family}{place}."
+            elif costlier := _costlier_variant(comparison, workload, chosen, best):
+                yield f"{costlier}{place}."
             elif len(best) == len(losses) > 1:
                 yield f"The variants of {family} have equal {name}{place}."
             else:
-                values = " or ".join(policy.removeprefix(f"{family}, ") for policy in best[:MOST_NAMED])
+                values = " or ".join(_values(comparison, policy, workload) for policy in best[:MOST_NAMED])
                 mean = comparison.mean(best[0], workload, column.metric, column.part)
                 value = column_scale(comparison, [column], [workload]).value(mean)
                 yield f"The best {name} of {family}{place} is at {values} ({value})."
+
+
+def _values(comparison: Comparison, policy: str, workload: str) -> str:
+    axes = comparison.cells[policy, workload]
+    return ", ".join(f"{name} {axes[name]}" for name in comparison.variants if name in axes)
+
+
+def _costlier_variant(comparison: Comparison, workload: str, chosen: str, best: Sequence[str]) -> str:
+    """Say what speaks against a variant that has the best mean, but was not chosen; "" if no cost does."""
+    column = comparison.answer.column
+    for policy in best:
+        tie = between(comparison, chosen, policy, workload, column)
+        if tie and tie.is_noise and (costs := costs_against(comparison, policy, chosen, workload, column)):
+            cheaper = _values(comparison, chosen, workload)
+            return f"{policy} ties with {cheaper} in {column_name(comparison, column)}, but has {costs_text(costs)}"
+    return ""
 
 
 def _variants(comparison: Comparison, workload: str) -> dict[str, dict[str, float]]:

@@ -47,7 +47,7 @@ def losers(comparison: Comparison, workload: str) -> list[str]:
         seen = {
             n: row["diff"]
             for n, row in rows.items()
-            if row and significance(row) in (Significance.SHOWN, Significance.LIKELY)
+            if row and significance(comparison, row) in (Significance.SHOWN, Significance.LIKELY)
         }
         longer, shorter = [n for n, diff in seen.items() if diff > 0], [n for n, diff in seen.items() if diff < 0]
         if longer and shorter:

@@ -10,6 +10,8 @@ import numpy as np
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.columns import columns_of
+from ksched.report.answer.differences import differs_visibly
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
 from ksched.report.data.job_classes import Floats
@@ -43,7 +45,9 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
         return None
     caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
     figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
-    return Section("Distribution of JCT", figures=[figure], is_open=True)
+    columns = columns_of(comparison, [(f"job_completion_{name}", "") for name in ("mean", "p50", "p99")])
+    is_open = any(differs_visibly(comparison, workload, column) for column in columns)
+    return Section("Distribution of JCT", figures=[figure], is_open=is_open)
 
 
 def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str, Any]:

@@ -1,0 +1,201 @@
+"""Plot the metric of the question against the cost that differs most, and mark the dominated policies."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import pandas as pd
+
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.columns import cost_groups
+from ksched.report.answer.differences import differs_visibly
+from ksched.report.answer.leaders import gaps_beside
+from ksched.report.answer.record import Column
+from ksched.report.answer.selection import by_swept_policy, swept_values
+from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
+from ksched.report.charts.spec import chart, mapped, mark, number, tooltip, with_unit
+from ksched.report.page.numbers import listed, scale
+
+_SHAPES = ("circle", "square", "triangle-up", "diamond", "triangle-down", "cross", "triangle-right", "triangle-left")
+_LABEL_SIZE = (0.12, 0.07)
+"""The width and height of a short label, as shares of the axes. Points that are closer share one."""
+
+
+class Axis(NamedTuple):
+    """A title with its unit, and whether "lower" or "higher" is better."""
+
+    title: str
+    better: str = "lower"
+
+    def loss(self, value: float) -> float:
+        """Turn a value into one that is lower if it is better."""
+        return value if self.better == "lower" else -value
+
+
+class Point(NamedTuple):
+    """A policy or, with a ``label``, one of its variants. One that ``is_barred`` did less work or broke a rule."""
+
+    policy: str
+    label: str
+    cost: float
+    value: float
+    is_barred: bool = False
+
+
+def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
+    """Draw the trade-off on a workload; nothing if no cost differs."""
+    answer = comparison.answer.column
+    if comparison.metrics[answer.metric].better == "none":
+        return []
+    cost = main_cost(comparison, workload)
+    if cost is None:
+        return []
+    means = _means(comparison, workload, cost)
+    cost_axis, cost_factor = _axis(comparison, cost, [pair[0] for pair in means.values()])
+    value_axis, value_factor = _axis(comparison, answer, [pair[1] for pair in means.values()])
+
+    points = []
+    colours = {}
+    for name, variants in by_swept_policy(comparison, means).items():
+        axes = list(swept_values(comparison, variants[0], workload))
+        legend = f"{name}, by {listed(axes)}" if axes else name
+        # A policy has the same colour as in the other figures.
+        position = comparison.policies.index(variants[0])
+        colours[legend] = PALETTE[(position - 1) % len(PALETTE)] if position else NEUTRAL
+        for policy in variants:
+            label = "/".join(swept_values(comparison, policy, workload).values())
+            is_barred = bool(gaps_beside(comparison, policy, workload, answer))
+            own_cost, own_value = means[policy]
+            points.append(Point(legend, label, own_cost / cost_factor, own_value / value_factor, is_barred))
+    title = f"{answer.title} against {comparison.metrics[cost.metric].noun(cost.part)}"
+    return [trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()))]
+
+
+def _means(comparison: Comparison, workload: str, cost: Column) -> dict[str, tuple[float, float]]:
+    """Return the cost and the value in the answer's metric of each policy that has both."""
+    answer = comparison.answer.column
+    means = {}
+    for policy in comparison.policies:
+        own_cost, value = (comparison.mean(policy, workload, column.metric, column.part) for column in (cost, answer))
+        if not math.isnan(own_cost + value):
+            means[policy] = (own_cost, value)
+    return means
+
+
+def _axis(comparison: Comparison, column: Column, values: Sequence[float]) -> tuple[Axis, float]:
+    metric = comparison.metrics[column.metric]
+    shown = scale(metric.unit_of(column.part), *values)
+    return Axis(with_unit(column.title, shown.suffix.strip()), metric.better), shown.factor
+
+
+def main_cost(comparison: Comparison, workload: str) -> Column | None:
+    """Choose the cost that differs most between the policies. One that only repeats their order comes last."""
+    answer = comparison.answer.column
+    value_axis = Axis("", comparison.metrics[answer.metric].better)
+    weights = {}
+    for column in itertools.chain(*cost_groups(comparison)):
+        means = _means(comparison, workload, column).values()
+        if column == answer or len(means) < 2 or not differs_visibly(comparison, workload, column):
+            continue
+        cost_axis = Axis("", comparison.metrics[column.metric].better)
+        losses = [(cost_axis.loss(cost), value_axis.loss(value)) for cost, value in means]
+        has_own_order = any(
+            own[0] > other[0] and own[1] <= other[1] for own, other in itertools.permutations(losses, 2)
+        )
+        costs = [cost for cost, _ in means]
+        if spread := max(costs) - min(costs):
+            weights[column] = (has_own_order, spread / max(*costs, _whole(comparison, workload, column)))
+    return max(weights, key=lambda column: weights[column], default=None)
+
+
+def _whole(comparison: Comparison, workload: str, cost: Column) -> float:
+    """Return what a cost is a part of, so that units compare: 100%, the time that a job takes, or all pods or jobs."""
+    unit = comparison.metrics[cost.metric].unit
+    if unit == "%":
+        return 100.0
+    name = {"s": "job_completion_mean", "pods": "scheduled_pods"}.get(unit, "submitted_jobs")
+    whole = comparison.mean(comparison.baseline, workload, name)
+    return 0.0 if math.isnan(whole) else whole
+
+
+def trade_off_figure(
+    title: str,
+    points: Sequence[Point],
+    cost: Axis,
+    value: Axis,
+    *,
+    colours: Sequence[str] = (NEUTRAL, *PALETTE),
+    bound: float = math.nan,
+) -> Figure:
+    """Draw points, with a line through the variants of each policy, and the lower ``bound`` of the value if given."""
+    frame = pd.DataFrame(points).drop(columns="is_barred").reset_index(names="order")
+    frame["standing"] = [_standing(point, points, cost, value) for point in points]
+    frame["text"] = _labels(points)
+    policies = list(frame["policy"].unique())
+    colour = mapped("policy", dict(zip(policies, itertools.cycle(colours))), "circle")
+    shape = mapped("policy", dict(zip(policies, itertools.cycle(_SHAPES))), "circle")
+    x = _channel("cost", cost, frame["cost"].tolist())
+    y = _channel("value", value, [*frame["value"], bound])
+
+    details = tooltip("policy", "label", "standing", cost=cost.title, value=value.title)
+    style = {"size": 110, "opacity": 1, "strokeWidth": 1.6}
+    channels = {"x": x, "y": y, "color": colour, "shape": shape, "tooltip": details}
+    layers = [
+        mark("point", style | {"filled": True}, where="datum.standing == 'not dominated'", **channels),
+        mark("point", style, where="datum.standing != 'not dominated'", **channels),
+        mark("line", {"strokeWidth": 1, "opacity": 0.5}, x=x, y=y, color=colour, order={"field": "order"}),
+    ]
+    # A label points to the middle, so that it stays within the axes.
+    middle = (frame["cost"].min() + frame["cost"].max()) / 2
+    for side, align, dx in (("<=", "left", 8), (">", "right", -8)):
+        where = f"datum.text && datum.cost {side} {middle}"
+        place = {"align": align, "dx": dx, "dy": -3}
+        layers.append(mark("text", place, where=where, x=x, y=y, color=colour, text={"field": "text"}))
+
+    caption = "A hollow point is dominated: another has a better mean on one axis, and no worse on the other."
+    hollow = sorted(set(frame["standing"]) - {"not dominated"})
+    if "incomparable" in hollow:
+        caption += " One that did less work or broke a rule is hollow too."
+    # A figure's file has no caption, so the marks are named in place.
+    if hollow:
+        x["axis"]["title"] = [cost.title, f"Hollow: {' or '.join(hollow)}"]
+    if not math.isnan(bound):
+        layers.append(mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", y={"datum": bound}))
+        label = {"text": "lower bound", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -2}
+        layers.append(mark("text", label, where="!datum.order", x={"value": "width"}, y={"datum": bound}))
+    return Figure("trade_off", title, caption, chart(frame, layers, 260))
+
+
+def _standing(point: Point, points: Sequence[Point], cost: Axis, value: Axis) -> str:
+    if point.is_barred:
+        return "incomparable"
+    for other in points:
+        leads = (cost.loss(point.cost - other.cost), value.loss(point.value - other.value))
+        if not other.is_barred and min(leads) >= 0 and max(leads) > 0:
+            return "dominated"
+    return "not dominated"
+
+
+def _labels(points: Sequence[Point]) -> list[str]:
+    """Return the text beside each point. The first of a policy's close points has the labels of them all."""
+    width = _LABEL_SIZE[0] * (max(point.cost for point in points) - min(point.cost for point in points))
+    height = _LABEL_SIZE[1] * (max(point.value for point in points) - min(point.value for point in points))
+    labels: dict[Point, list[str]] = {}
+    for point in points:
+        owner = point
+        for first in labels:
+            is_close = abs(first.cost - point.cost) <= width and abs(first.value - point.value) <= height
+            if is_close and first.policy == point.policy:
+                owner = first
+                break
+        labels.setdefault(owner, []).append(point.label)
+    return [", ".join(labels.get(point, ())) for point in points]
+
+
+def _channel(field: str, axis: Axis, values: Sequence[float]) -> Spec:
+    extent = pd.Series(values).agg(["min", "max"]).tolist()
+    limits = {"domain": extent, "zero": False, "nice": False, "padding": 14}
+    return number(field, axis.title, scale=limits, axis={"tickCount": 5})
