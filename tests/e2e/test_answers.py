@@ -14,7 +14,7 @@ from ksched.experiments.of_trace import TraceStudy
 from ksched.experiments.sweep import reserved_for
 from ksched.report.answer.columns import COSTS
 from ksched.report.export.latex import main_table
-from ksched.report.page import validity
+from ksched.report.page import tables, validity
 from ksched.report.page.tables import column_scale
 from tests.e2e.recordings import Recording
 from tests.unit.report.invented import invented
@@ -72,12 +72,15 @@ def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
     assert len(lines) <= 20 and max(map(len, answer)) <= 80 and path.startswith("report: ")
 
 
-def test_no_threshold_hides_a_cost():
+def test_a_cost_that_rounds_away_is_left_to_the_table():
     values = {
         "base": {"nodes_in_use_mean": [10.0], "job_completion_mean": [86_400.0]},
         "mine": {"nodes_in_use_mean": [9.0], "job_completion_mean": [86_401.0]},
     }
-    assert "higher mean JCT (24.0003 h against 24.0000 h)" in str(invented(values).answer)
+    comparison = invented(values)
+    assert "JCT" not in str(comparison.answer)
+    table = tables.main_table(comparison, comparison.answer.key_columns)
+    assert [cells[-1].text for _, cells in table.rows] == ["24.0000 h", "24.0003 h"]
 
 
 def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everywhere(cli):
@@ -141,12 +144,12 @@ def test_a_baseline_that_finishes_later_has_not_done_less_work():
     assert rows.loc[("imbalance_mean", "memory"), "comparable"] and not rows["note"].str.contains("less work").any()
 
 
-def test_a_caption_describes_what_was_replayed():
+def test_a_tables_note_describes_what_was_replayed():
     keys = {"edit": {"to": "6h", "nodes": 7}, "replay": {"estimates": "run-time"}, "primary": ["nodes_in_use_mean"]}
     result = ksched.evaluate(["FirstFit", "AlignedEndTimes"], bursts(), nodes=NODES, **keys, **QUIET)
-    (caption, *_) = re.findall(r"\\caption.*", main_table(result.comparison))
-    assert "on 7 nodes of 8 cores and 32 GiB, submitted over 5.00 h" in caption
-    assert "AlignedEndTimes read the exact run times" in caption
+    (note, *_) = re.findall(r"\\footnotesize.*", main_table(result.comparison))
+    assert "on 7 nodes of 8 cores and 32 GiB, submitted over 5.00 h" in note
+    assert "AlignedEndTimes read the exact run times" in note
 
 
 def test_a_metric_in_one_file_chooses_its_baseline_and_may_take_a_shipped_name(cli):

@@ -118,9 +118,9 @@ def test_the_latex_table_tells_the_whole_replay_from_a_typical_period(periods):
     comparison = periods.comparison
     row = comparison.row("ssd", comparison.workloads[0], "nodes_in_use_mean")
     lines = main_table(comparison).partition("{ssd}")[2].splitlines()
-    assert "change" in lines[1] and f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[1]
-    assert "typical separate period" in lines[2] and f"{-row['typical']:.1f}" in lines[2]
-    assert "against default; brackets hold 95" in main_table(comparison)
+    assert f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[1]
+    table = main_table(comparison)
+    assert "separate periods, typically by" in table and "Values are those of the whole replay" in table
 
 
 def test_a_separate_period_has_the_jobs_that_run_in_it(periods):

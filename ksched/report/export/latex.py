@@ -11,7 +11,7 @@ from ksched.report.answer.columns import differs, other_primary_columns
 from ksched.report.answer.record import Column
 from ksched.report.answer.sentences import headline
 from ksched.report.page import tables
-from ksched.report.page.overview import describe_workloads, metric_notes, notation
+from ksched.report.page.overview import describe_workloads, metric_notes, notation, scope
 from ksched.report.page.tables import Matrix, legends
 
 _MOST_COLUMNS = 5
@@ -58,17 +58,22 @@ _ACCENTS = dict(
 
 
 def main_table(comparison: Comparison) -> str:
-    """Format the main table as a ``table*`` with a caption, and further ones if policies differ in more metrics.
+    """Format the main table as a ``table*`` with a caption, and further ones if more metrics are tested or differ.
 
     They need the package booktabs.
     """
     columns = [*comparison.answer.columns, *other_primary_columns(comparison)]
     groups = [columns[at : at + _MOST_COLUMNS] for at in range(0, len(columns), _MOST_COLUMNS)]
-    if len(comparison.policies) > 1:
-        groups[1:] = [group for group in groups[1:] if any(differs(comparison, column) for column in group)]
+    groups[1:] = [group for group in groups[1:] if any(_is_needed(comparison, column) for column in group)]
     texts = [_table(comparison, group, is_first=group is groups[0]) for group in groups]
     macro = [UNICODE_MACRO] if any(r"\kschedchar" in text for text in texts) else []
     return "\n".join([r"% Requires \usepackage{booktabs}.", *macro, *texts]) + "\n"
+
+
+def _is_needed(comparison: Comparison, column: Column) -> bool:
+    if len(comparison.policies) == 1:
+        return True
+    return (column.metric, column.part) in comparison.primary or differs(comparison, column)
 
 
 def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool) -> str:
@@ -90,6 +95,9 @@ def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool)
         caption = words.lead
         workloads = describe_workloads(comparison, with_load=False)
         notes = [notation(comparison, has_intervals=False), *workloads, words.limits]
+        # The caption's interval is then not that of a mean over replicates.
+        if comparison.of_whole_replays:
+            notes.append(scope(comparison))
     notes += metric_notes(comparison, columns)
     printed = "".join(cell.text + cell.small for _, cells in matrix.rows for cell in cells)
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]

@@ -48,6 +48,7 @@ def test_page_tables_and_figures_are_there(written: Path) -> None:
     tables |= {"divergence", "divergence_scores", "causes", "bounds"}
     assert {f"report/tables/{t}.{e}" for t in tables for e in ("parquet", "csv")} <= names
     figures = {"seeds", "differences", "allocated", "imbalance", "stranded", "nodes", "unscheduled"}
+    figures |= {"change", "trade_off"}
     figures |= {"pending", "completion", "queue_length", "causes", "wait_tail", "completion_tail"}
     assert {n for n in names if "figures" in n} == {f"report/figures/{f}.{e}" for f in figures for e in ("svg", "pdf")}
     assert [p.name for p in written.iterdir() if "report" in p.name] == ["report"]
@@ -406,6 +407,6 @@ def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Pa
     done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
     assert "CONSOLE" not in done.stderr
     assert done.stdout.count("<option>free-memory</option>") == 2, "the Gantt chart has two panels"
-    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 13
+    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 15
     for chart in re.findall(r'<svg[^>]*class="marks".*?</svg>', done.stdout, flags=re.S):
         assert re.search(r"role-mark[^>]*><(path|line|text)", chart), "a blank chart is an SVG without data marks"
