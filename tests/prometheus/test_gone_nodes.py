@@ -51,7 +51,7 @@ def required(key, operator, *values):
     ],
 )
 def test_dependent_labels_follow_the_evidence(cpu, known, selectors, expected):
-    labels = NODES.complete(machine("gone", cpu, known), selectors, ()).labels
+    labels = NODES.complete(machine("gone", cpu, known), list(map(tuple, selectors)), ()).labels
     assert {key: labels.get(key) for key in expected} == expected
 
 

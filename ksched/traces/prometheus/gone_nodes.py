@@ -10,7 +10,7 @@ import math
 import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 from zlib import crc32
@@ -23,13 +23,14 @@ from ksched.objects.wellknown import (
     BETA_ZONE_LABEL,
     HOSTNAME_LABEL,
     INSTANCE_TYPE_LABEL,
+    OS_LABEL,
     REGION_LABEL,
     ZONE_LABEL,
 )
 from ksched.traces.kubernetes.vendor_labels import POOL_LABELS
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.prometheus.label_evidence import Evidence, Requirement, Selector, Term, equal_to
-from ksched.traces.prometheus.names import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL, OS_LABEL
+from ksched.traces.prometheus.names import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL
 from ksched.traces.prometheus.node_series import Taint
 
 _GROUPS = {
@@ -103,6 +104,7 @@ class GoneNodes:
         self._alike = {names[0]: names for names in alike.values()}
         self._kinds = [self._by_name[name] for name in self._alike]
         """One of each set of nodes that differ only in their names."""
+        self._closest: dict[Hashable, list[str]] = {}
 
     def complete(self, node: Machine, selectors: Collection[Selector], absent: Iterable[str]) -> Completion:
         """Label a node that matched these selectors, and for which the series lack the keys ``absent``."""
@@ -143,7 +145,18 @@ class GoneNodes:
 
     def _example(self, node: Machine, evidence: Evidence, selectors: Collection[Selector]) -> Machine | None:
         """Choose a node of the same purpose. Names tell pools and zones apart, so a similar name breaks ties."""
-        alternatives = [selector for selector in selectors if len(selector) > 1]
+        alternatives = frozenset(selector for selector in selectors if len(selector) > 1)
+        keys = [key for key in evidence.keys if key != HOSTNAME_LABEL and node.labels.get(key) != node.name]
+        known = node.size, node.taints, alternatives, frozenset((key, *evidence.of(key)) for key in keys)
+        if known not in self._closest:
+            self._closest[known] = self._find_closest(node, evidence, keys, alternatives)
+        names = self._closest[known]
+        return self._by_name[_most_similar(node.name, names)] if names else None
+
+    def _find_closest(
+        self, node: Machine, evidence: Evidence, keys: Sequence[str], alternatives: Collection[Selector]
+    ) -> list[str]:
+        """Name the nodes that agree best with a node's size, and with the evidence on these keys."""
         by_distance = defaultdict(list)
         for other in self._kinds:
             if node.taints is not None and other.taints != node.taints:
@@ -151,16 +164,15 @@ class GoneNodes:
             is_other_size = not other.size.resembles(node.size)
             if is_other_size and NODE_POOL_LABEL not in other.labels:  # other pools have one size
                 continue
-            conflicts = [key for key in evidence.keys if not evidence.allows(key, other.labels.get(key))]
+            conflicts = [key for key in keys if not evidence.allows(key, other.labels.get(key))]
             if any(key in POOL_LABELS for key in conflicts):
                 continue
             of_purpose = sum(self._group(key) is None for key in conflicts)
             of_purpose += sum(all(_violations(term, other.labels) for term in terms) for terms in alternatives)
             by_distance[is_other_size, of_purpose, other.size != node.size, len(conflicts)].append(other.name)
         if not by_distance:
-            return None
-        names = sorted(name for kind in by_distance[min(by_distance)] for name in self._alike[kind])
-        return self._by_name[_most_similar(node.name, names)]
+            return []
+        return sorted(name for kind in by_distance[min(by_distance)] for name in self._alike[kind])
 
     def _copied_group(self, group: str, node: Machine, example: Machine | None, evidence: Evidence) -> dict[str, str]:
         """Return a group's labels from the example, or else from another node that agrees with the evidence."""
@@ -197,7 +209,7 @@ def _group_of(key: str) -> str | None:
 
 def _aliases(nodes: Sequence[Machine]) -> dict[str, str]:
     """Find the labels that repeat the zone or the instance type on every node that has them."""
-    aliases = {}
+    aliases: dict[str, str] = {}
     for original in (ZONE_LABEL, INSTANCE_TYPE_LABEL):
         repeats: dict[str, bool] = {}
         for node in nodes:

@@ -77,31 +77,32 @@ class Evidence:
         self._aliases = aliases
         self._by_key: defaultdict[str, list[Requirement]] = defaultdict(list)
 
-    def _of(self, key: str) -> list[Requirement]:
+    def of(self, key: str) -> list[Requirement]:
+        """Return the requirements on a label and its aliases."""
         return self._by_key[self._aliases.get(key, key)]
 
     def add(self, requirements: Iterable[Requirement]) -> None:
         """Add those that contradict no earlier one. A pod's spec may be that of a later revision."""
         for requirement in filter(self.is_possible, requirements):
             self.keys[requirement.key] = None
-            if requirement not in self._of(requirement.key):
-                self._of(requirement.key).append(requirement)
+            if requirement not in self.of(requirement.key):
+                self.of(requirement.key).append(requirement)
 
     def is_possible(self, requirement: Requirement) -> bool:
         """Return whether a further requirement can hold."""
-        return bool(_solutions([*self._of(requirement.key), requirement]))
+        return bool(_solutions([*self.of(requirement.key), requirement]))
 
     def allows(self, key: str, value: str | None) -> bool:
         """Return whether a label may have this value. None stands for its absence."""
-        return all(requirement.allows(value) for requirement in self._of(key))
+        return all(requirement.allows(value) for requirement in self.of(key))
 
     def choose(self, key: str, preferred: Iterable[str | None]) -> str | None:
         """Return the first preferred value that a label may have, or else any that it may have."""
-        return _solutions(self._of(key), preferred)[0]
+        return _solutions(self.of(key), preferred)[0]
 
     def certain(self, key: str) -> str | None:
         """Return a label's value if only one is possible."""
-        requirements = self._of(key)
+        requirements = self.of(key)
         if not any(requirement.operator == IN for requirement in requirements):
             return None
         values = set(_solutions(requirements))

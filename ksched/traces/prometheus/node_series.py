@@ -153,10 +153,10 @@ class NodeSeries:
         rows = self._rows("kube_node_labels", "max_over_time(kube_node_labels{$selected}[$range])", span)
         labelled = [(node, prefixed_labels(labels, "label_")) for node, labels, _ in rows]
         exported = {name for _, labels in labelled for name in labels}
-        for node, labels in labelled:
-            if labels:
-                node.labels |= labels
-                node.absent_labels.update(map(self._names.original, exported - labels.keys()))
+        for node, own in labelled:
+            if own:
+                node.labels |= own
+                node.absent_labels.update(map(self._names.original, exported - own.keys()))
         query = f"max by ({_NODE},role) (max_over_time(kube_node_role{{$selected}}[$range]))"
         for node, labels, _ in self._rows("kube_node_role", query, span):
             if role := labels.get("role"):
