@@ -44,6 +44,8 @@ SCALED_ROWS = {
     "azure-karpenter": "under Karpenter",
     "history": "a week's history of 60 nodes, with Deployments, Jobs and DaemonSets",
     "history-tenfold": "ten times its nodes and pods",
+    "cloud-small": "a day of 26 nodes that come and go, with DaemonSets and disruption budgets",
+    "cloud-large": "such a day of 202 nodes",
 }
 IDLE_ROWS = {
     "philly": "Philly on its 552 nodes",

@@ -109,6 +109,8 @@ WORKLOADS = {
     "azure-karpenter": on_azure(groups=HOSTS, scaler="karpenter"),
     "history": Workload("history-1"),
     "history-tenfold": Workload("history-10"),
+    "cloud-small": Workload("cloud-small"),
+    "cloud-large": Workload("cloud-large"),
     "huawei-first-fit": Workload("huawei", policy={"score": {"FirstFit": 1}}),
     "huawei-own": Workload("huawei", policy={"score": {"scores.py:LeastFreeMemory": 1}}),
     "huawei-aligned": Workload("huawei", policy={"score": {"AlignedEndTimes": 1}}),
@@ -196,6 +198,9 @@ def prepare_trace(name: str, source: Path, folder: Path) -> None:
     elif kind == "history":
         copy_recording(int(sizes[0]), folder / "recording.jsonl")
         traces("convert", "recording", "--data", "recording.jsonl")
+    elif kind == "cloud":
+        day = Path(os.environ["KSCHED_DATA"], "replays/cloud-day", f"{sizes[0]}.jsonl.gz")
+        traces("convert", "recording", "--data", day.resolve())
     elif name == "azure-cell":
         if not (folder / name).exists():
             with ProcessPoolExecutor(1) as pool:  # this process has to stay small
@@ -229,6 +234,8 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
         trace = {"path": workload.trace, "replay": {"mode": "timestamp", "expand": expand, "decisions": decisions}}
         if workload.trace == "azure-cell":
             trace["replay"]["horizon"] = "136h"  # when its arrivals end
+        elif workload.trace.startswith("cloud-"):
+            trace["replay"] |= {"expand": "workloads", "start": "recorded"}
         elif "plugins" in workload.policy or name == "huawei-aligned":
             trace["replay"]["estimates"] = "run-time"
         experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}

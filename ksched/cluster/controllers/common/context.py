@@ -140,8 +140,7 @@ class SelectedPods:
         if new is not None:
             after = before
             if labels != new.metadata.labels:
-                labels = new.metadata.labels
-                after = [name for name, (selects, _) in selectors.items() if selects(labels)]
+                after = [name for name, (selects, _) in selectors.items() if selects(new.metadata.labels)]
             self._matched[uid] = new.metadata.labels, after
         for name in before:
             if name not in after:
