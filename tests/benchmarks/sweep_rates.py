@@ -8,7 +8,7 @@ others as the variants. To measure the power, a better policy replaces one of th
 
 The twins for ``periods`` start jobs in a random order, and are judged by the mean wait. The others put a job on any
 busy node, and are judged by the nodes in use. A better policy takes the shortest job or the fullest node, half of the
-time or always. Cells and seeds are independent, so there a sweep takes 8 of 16, and draws its twins anew in each.
+time or always. Cells are independent, so there a sweep takes 8 of 16, and draws its twins anew in each.
 """
 
 import argparse
@@ -83,9 +83,7 @@ class Pool:
         for name, skill in (dict.fromkeys(TWINS, 0.0) | BETTER).items():
             policy = {"plugins": [plugin], "score": {"FirstFit": 1}} if method == "periods" else {"score": {plugin: 1}}
             policies[name] = policy | {"args": {plugin.name: {"salt": int(random.integers(2**31)), "skill": skill}}}
-        keys = (
-            {"seed": range(POOLED)} if method == "seeds" else {"replicates": {method: REPLICATES.get(method, POOLED)}}
-        )
+        keys = {"replicates": {method: REPLICATES.get(method, POOLED)}}
         replay = {"decisions": "none", "expand": "pods", "estimates": "run-time"}
         results = ksched.evaluate(policies, trace, replay=replay, jobs=1, progress=False, **keys).sweep.own_results()
         self.grids = {name: Grid(results, {"policy": name}) for name in TWINS}
@@ -158,7 +156,7 @@ def sweeps(pool, method, number, random):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("method", choices=["cells", "seeds", *REPLICATES])
+    parser.add_argument("method", choices=["cells", *REPLICATES])
     parser.add_argument("samples", type=int)
     parser.add_argument("--jobs", type=int, default=150, help="of a sample, or of a cell")
     options = parser.parse_args()
