@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from enum import IntEnum
 from itertools import zip_longest
 from math import inf
 
@@ -50,10 +51,19 @@ class DisruptionCandidate:
         return self.cost <= 1
 
 
+class Method(IntEnum):
+    """The kinds of consolidation, in the order in which they are tried."""
+
+    EMPTY = 0
+    SEVERAL = 1
+    SINGLE = 2
+
+
 @dataclass(frozen=True, slots=True)
 class Command:
     """The removal of ``nodes``, after a machine of ``replacement`` (if any) has joined."""
 
+    method: Method
     nodes: tuple[str, ...]
     replacement: str | None = None
 
@@ -99,7 +109,7 @@ class Consolidation:
         """Build a candidate, or return None if the node or one of its pods must not be disrupted."""
         group = self._cloud.group_of(name)
         pool = None if group is None else self._options.pool_of(group)
-        if group is None or pool is None or self._cloud.spare(group) <= 0:
+        if group is None or pool is None:
             return None
         snapshot = self._snapshot
         if snapshot.node(name).metadata.annotations.get(DO_NOT_DISRUPT) == "true":
@@ -140,43 +150,47 @@ class Consolidation:
         return known
 
     def find(
-        self, candidates: Sequence[DisruptionCandidate], allowed: Mapping[str, int], places: Collection[str]
+        self, candidates: Sequence[DisruptionCandidate], allowed: Allowance, places: Collection[str], first: Method
     ) -> Command | None:
-        """Find the best command, if any.
+        """Find the best command, if any, of the methods from the ``first`` on.
 
-        ``allowed``: the removable node count per pool; ``places``: nodes that pods may move to.
+        ``places`` are the nodes that pods may move to.
         """
         by_worth = sorted(candidates, key=lambda one: -one.price / one.cost)
         empty = _within([one for one in by_worth if one.is_empty], allowed)
-        if empty:
-            return Command(tuple(one.name for one in empty))
-        used = [one for one in by_worth if self._may_move(one) and allowed[one.pool]]
+        if empty and first is Method.EMPTY:
+            return Command(Method.EMPTY, tuple(one.name for one in empty))
+        used = [
+            one for one in by_worth if self._may_move(one) and allowed.pools[one.pool] and allowed.groups[one.group] > 0
+        ]
         free = self._free_capacity(places)
-        several = self._several(_within(used, allowed)[:_MOST_AT_ONCE], places, free)
-        if several is not None:
-            return several
+        if first <= Method.SEVERAL:
+            several = self._several(_within(used, allowed)[:_MOST_AT_ONCE], places, free)
+            if several is not None:
+                return several
         # Every candidate is tried alone, and the pools take turns.
-        turns = zip_longest(*([one for one in used if one.pool == pool] for pool in allowed))
+        turns = zip_longest(*([one for one in used if one.pool == pool] for pool in allowed.pools))
         return next(filter(None, (self._without([one], places, free) for turn in turns for one in turn if one)), None)
 
     def still_holds(
         self,
         command: Command,
         candidates: Sequence[DisruptionCandidate],
-        allowed: Mapping[str, int],
+        allowed: Allowance,
         places: Collection[str],
     ) -> Command | None:
         """Revalidate a command; keep all of it, only its still empty nodes, or nothing."""
         current = _within([one for one in candidates if one.name in command.nodes], allowed)
-        if command.replacement is None and current and all(one.is_empty for one in current):
-            return Command(tuple(one.name for one in current))
-        if len(current) < len(command.nodes):
+        if command.method is Method.EMPTY:
+            empty = tuple(one.name for one in current if one.is_empty)
+            return Command(Method.EMPTY, empty) if empty else None
+        if len(current) < len(command.nodes) or not all(map(self._may_move, current)):
             return None
-        found = self._without(current, places, self._free_capacity(places))
+        found = self._without(current, places, self._free_capacity(places), command.replacement)
         return command if found is not None and found.replacement == command.replacement else None
 
     def _may_move(self, one: DisruptionCandidate) -> bool:
-        return self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
+        return not one.is_empty and self._options.node_pools[one.pool].consolidation_policy != "WhenEmpty"
 
     def _free_capacity(self, places: Collection[str]) -> FreeCapacity:
         """Return the capacity that a consolidation may use."""
@@ -198,9 +212,16 @@ class Consolidation:
         return found
 
     def _without(
-        self, candidates: Sequence[DisruptionCandidate], places: Collection[str], free: FreeCapacity
+        self,
+        candidates: Sequence[DisruptionCandidate],
+        places: Collection[str],
+        free: FreeCapacity,
+        proposed: str | None = None,
     ) -> Command | None:
-        """Plan the removal of these nodes; return None if one cheaper machine cannot replace them."""
+        """Plan the removal of these nodes; return None if one cheaper machine cannot replace them.
+
+        A ``proposed`` replacement is kept as long as the pods fit on it.
+        """
         saving = sum(one.price for one in candidates)
         cheaper = [resources for price, resources in self._machines if price < saving]
         if not free.may_hold({one.name: one.demand for one in candidates}, cheaper):
@@ -223,7 +244,10 @@ class Consolidation:
             claim = next(iter(packing.claims), None)
             if claim is not None and not self._is_cheaper(packing, claim, candidates):
                 return None
-        command = Command(names, None if claim is None else claim.groups[0])
+            replacement = None if claim is None else claim.groups[0]
+            if claim is not None and proposed in claim.groups[1:] and packing.could_be(claim, proposed):
+                replacement = proposed
+        command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, replacement)
         return command if self._scheduler_agrees(command, moving, places) else None
 
     def _scheduler_agrees(self, command: Command, moving: Sequence[PodView], places: Collection[str]) -> bool:
@@ -302,12 +326,23 @@ def eviction_cost(pod: PodView) -> float:
     return min(max(cost, -10.0), 10.0)
 
 
-def _within(candidates: Sequence[DisruptionCandidate], allowed: Mapping[str, int]) -> list[DisruptionCandidate]:
-    """Select candidates in order, within their pools' disruption budgets."""
-    left, chosen = dict(allowed), []
+@dataclass(frozen=True, slots=True)
+class Allowance:
+    """How many more nodes may go: by pool within its budgets, and by group down to its least size."""
+
+    pools: Mapping[str, int]
+    groups: Mapping[str, int]
+
+
+def _within(candidates: Sequence[DisruptionCandidate], allowed: Allowance) -> list[DisruptionCandidate]:
+    """Select candidates in order, as many as may go together."""
+    pools = dict(allowed.pools)
+    groups = dict(allowed.groups)
+    chosen = []
     for one in candidates:
-        if left[one.pool] > 0:
-            left[one.pool] -= 1
+        if pools[one.pool] > 0 and groups[one.group] > 0:
+            pools[one.pool] -= 1
+            groups[one.group] -= 1
             chosen.append(one)
     return chosen
 
@@ -320,8 +355,9 @@ class Cycles:
     The commands executed since demand last grew are remembered. ``found``: whether one came up again.
     """
 
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, going: Collection[str]) -> None:
         self.found = False
+        self._going = going
         self._snapshot = snapshot
         self._cloud = cloud
         self._executed: set[Hashable] = set()
@@ -353,7 +389,7 @@ class Cycles:
         nodes: Counter[Hashable] = Counter()
         for name in self._snapshot.table.index:
             pods = frozenset(_by_owner(self._snapshot.workload_on(name)).items())
-            nodes[self._cloud.group_of(name) or name, pods, name in command.nodes] += 1
+            nodes[self._cloud.group_of(name) or name, pods, name in command.nodes, name in self._going] += 1
         return frozenset(nodes.items()), command.replacement
 
 

@@ -1,7 +1,11 @@
-"""Karpenter's loop: provision machines for batches of pending pods, and consolidate every ten seconds."""
+"""Karpenter's loop: provision machines for batches of pending pods, and consolidate.
+
+One command is validated at a time, but any number may be under way within the budgets.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -10,10 +14,12 @@ from ksched.cluster.priorities import PERIODIC
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.consolidation import (
+    Allowance,
     Command,
     Consolidation,
     Cycles,
     DisruptionCandidate,
+    Method,
     needs_a_node,
 )
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
@@ -42,11 +48,11 @@ class Karpenter:
         self._options = options
         self._samples = Samples(snapshot, cloud)
         self._consolidation = Consolidation(clock, snapshot, cloud, options, self._samples)
-        self.cycles = Cycles(snapshot, cloud)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
         self._going = self._termination.going
+        self.cycles = Cycles(snapshot, cloud, self._going)
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
         self._nominated: dict[str, int] = {}
         """Nodes on which pods are expected, and until when that protects them from consolidation."""
@@ -131,20 +137,27 @@ class Karpenter:
     def _look(self) -> int | None:
         now = self._kernel.now
         self._nominated = {name: until for name, until in self._nominated.items() if until > now}
-        if self._snapshot.waiting():
-            self._provision()  # Karpenter retries while a pod is pending
+        if self._snapshot.waiting() or self._going:
+            self._provision()  # Karpenter retries while a pod is pending or a node is being disrupted
         again = (self._expire(), self._termination.look())
         nodes = self._nodes()
-        if self._proposed is None and not self._replacing and (self._going or any(map(self._is_quiet, nodes))):
-            with self._expected_state() as (_, places):
-                command = self._consolidation.find(self._candidates(nodes), self._allowed(nodes), places)
-            if command is not None and not self.cycles.repeats(command):
-                self._proposed = command
-                self._kernel.call_later(VALIDATION, self._validate, priority=PERIODIC)
+        if self._proposed is None:
+            self._propose(Method.EMPTY)
         # A nomination that was just renewed would be renewed again until the cluster changes.
         expiring = [until for until in self._nominated.values() if until < now + self._nomination]
         times = (*again, *expiring, *map(self._quiet_until, nodes), self._consolidation.protection_ends)
         return min([time for time in times if time is not None and time > now], default=None)
+
+    def _propose(self, first: Method) -> None:
+        """Search for a command with the methods from the ``first`` on, and begin its validation."""
+        nodes = self._nodes()
+        if not (self._going or any(map(self._is_quiet, nodes))):
+            return
+        with self._expected_state() as (_, places):
+            command = self._consolidation.find(self._candidates(nodes), self._allowed(nodes), places, first)
+        if command is not None and not self.cycles.repeats(command):
+            self._proposed = command
+            self._kernel.call_later(VALIDATION, self._validate, priority=PERIODIC)
 
     def _nodes(self) -> list[str]:
         """List the pools' nodes that have joined and are not terminating."""
@@ -172,17 +185,18 @@ class Karpenter:
         found = (self._consolidation.candidate(name) for name in nodes if self._is_quiet(name))
         return [candidate for candidate in found if candidate is not None]
 
-    def _allowed(self, nodes: Sequence[str]) -> dict[str, int]:
-        """Return how many more nodes each pool's budgets allow to disrupt."""
+    def _allowed(self, nodes: Sequence[str]) -> Allowance:
+        """Return how many nodes may be disrupted besides those that are going."""
         allowed = {}
         for name, pool in self._options.node_pools.items():
             leaving = sum(self._pool(node) == name for node in self._going)
             own = [self._snapshot.node(node) for node in nodes if self._pool(node) == name]
             allowed[name] = max(pool.may_go(leaving + len(own)) - leaving - sum(not is_ready(node) for node in own), 0)
-        return allowed
+        going = Counter(map(self._cloud.group_of, self._going))
+        return Allowance(allowed, {group: self._cloud.spare(group) - going[group] for group in self._cloud.groups})
 
     def _validate(self) -> None:
-        """Execute the part of the proposal that is still valid."""
+        """Execute the part of the proposal that is still valid. Only the failure of the last method ends the search."""
         proposed, self._proposed = self._proposed, None
         assert proposed is not None
         nodes = self._nodes()
@@ -198,6 +212,9 @@ class Karpenter:
             else:
                 (machine,) = self._cloud.order(command.replacement)
                 self._replacing.append((machine, command))
+            self._propose(Method.EMPTY)
+        elif proposed.method is not Method.SINGLE:
+            self._propose(Method(proposed.method + 1))
         self._rounds.changed()
 
     def _expire(self) -> int | None:

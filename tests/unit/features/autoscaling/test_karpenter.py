@@ -89,6 +89,55 @@ def test_a_node_whose_pods_fit_on_a_cheaper_one_is_replaced_once_that_is_there()
     assert groups_of(scaled) == ["small"]
 
 
+def oversized(budget="100%", least=0):
+    """Three large nodes each have a pod that fills a small one, and cannot join the others."""
+    large = {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 3, "min": least}
+    groups = {"small": GROUPS["small"] | {"start_up": "90s"}, "large": GROUPS["large"] | large}
+    scaled = Scaled(groups, scaler=pool(budgets=[budget]))
+    for number in range(3):
+        scaled.add(f"p{number}", cpu=2, memory="8Gi", node_name=f"large-{number}")
+    return scaled
+
+
+def orders(scaled):
+    return [(machine.group, machine.ordered / 1e9) for machine in scaled.cloud.machines if machine.ordered]
+
+
+@pytest.mark.parametrize(("budget", "least", "count"), [("100%", 0, 3), ("2", 0, 2), ("1", 0, 1), ("100%", 1, 2)])
+def test_replacements_follow_each_validation_within_the_budget_and_the_least_size(budget, least, count):
+    scaled = oversized(budget, least)
+    scaled.run(100)
+    assert orders(scaled) == [("small", 25), ("small", 40), ("small", 55)][:count]
+
+
+def test_the_next_method_follows_a_failed_validation_at_once():
+    scaled = Scaled(with_sizes(large=1), scaler=pool())
+    scaled.run(12)
+    scaled.add("p", cpu=1)
+    scaled.run(60)
+    assert orders(scaled) == [("small", 40)], "the node is no longer empty at 25 s"
+
+
+def test_a_replacement_stays_valid_if_a_cheaper_one_would_do_by_now():
+    scaled = Scaled(with_sizes(large=1), scaler=pool())
+    scaled.add("a", "b", cpu=2)
+    scaled.run(12)
+    scaled.delete("b")
+    scaled.run(26)
+    assert orders(scaled) == [("medium", 25)]
+
+
+def test_a_machine_is_bought_for_a_pod_of_a_leaving_node_that_has_lost_its_place():
+    scaled = Scaled(with_sizes(small=1, large=1), scaler=pool())
+    scaled.add("held", cpu=1, node_name="small-0", annotations={DO_NOT_DISRUPT: "true"})
+    scaled.add("a", "b", "c", cpu=1, node_name="large-0")
+    scaled.run(26)
+    scaled.add("new", cpu=1, node_name="small-0")
+    scaled.run(50)
+    assert orders(scaled) == [("small", 25), ("small", 30)]
+    assert not scaled.evicted
+
+
 def test_several_nodes_are_replaced_by_one_cheaper_one():
     scaled = Scaled(with_sizes(medium=3), scaler=pool())
     for number in range(3):
