@@ -89,7 +89,7 @@ class Consolidation:
         self.protection_ends: int | None = None
         """The next time at which a node loses the protection of its pods."""
         self.in_flight: Sequence[PodView] = ()
-        """Pods of earlier disruptions that are expected back, and that the snapshot holds tentatively."""
+        """Pods of earlier disruptions that are expected back, and that every trial has to place as well."""
         self.settling: Collection[str] = ()
         """Nodes within their ``consolidate_after``. They take pending pods, but none from a consolidation."""
         self._clock = clock
@@ -237,9 +237,13 @@ class Consolidation:
             targets = set(places).difference(names, self.settling)
             # If no machine is cheaper, the first claim ends the trial.
             packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1 if cheaper else 0)
-            packing.place(moving, targets)
+            # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
+            remaining = set(places).difference(names) if self.settling else targets
+            packing.place([*moving, *self.in_flight], targets, {pod.uid: remaining for pod in self.in_flight})
             starting = {machine.name for machine in self._cloud.upcoming()}
-            if packing.left or len(packing.claims) > 1 or packing.used & starting:
+            if packing.left or len(packing.claims) > 1:
+                return None
+            if any(self._snapshot.table.node_of(pod.uid) in starting for pod in moving):
                 return None
             claim = next(iter(packing.claims), None)
             if claim is not None and not self._is_cheaper(packing, claim, candidates):
@@ -256,8 +260,8 @@ class Consolidation:
         Upstream does not check this, and buys a node back when the scheduler packs less tightly than its simulation.
         """
         snapshot = self._snapshot
-        moving = [*moving, *(pod for pod in self.in_flight if snapshot.table.node_of(pod.uid) in places)]
-        if len(moving) < 2:
+        returning = [*moving, *self.in_flight]
+        if len(returning) < 2:
             return True
         with snapshot.trying():
             for pod in moving:
@@ -269,7 +273,7 @@ class Consolidation:
             if command.replacement is not None:
                 snapshot.add_new_node(self._cloud.node(command.replacement, f"{command.replacement}/replacement"))
             try:
-                return all(map(self._are_scheduled, _orders_of_return(moving)))
+                return all(map(self._are_scheduled, _orders_of_return(returning)))
             except PluginError:  # a score may need what only the scheduler has, such as usage
                 return True
 

@@ -106,7 +106,8 @@ class Karpenter:
     def _expected_state(self) -> Iterator[tuple[Packing, list[str]]]:
         """Tentatively add starting machines and missing DaemonSet pods, and place the pods that need a node.
 
-        Yields that placement and the nodes that accept pods. Nodes that get a pod are nominated.
+        Yields that placement and the nodes that accept pods. Nodes that get a pod are nominated. The pods of earlier
+        disruptions are then taken off again, since consolidation packs them together with those of its candidates.
         """
         snapshot = self._snapshot
         self._consolidation.settling = list(filter(self._is_settling, self._nodes()))
@@ -124,12 +125,15 @@ class Karpenter:
             accepting = set(places)
             packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
             reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
-            self._consolidation.in_flight = [*unreplaced, *filter(needs_a_node, leaving)]
             # A terminating pod's successor may not exist yet. It justifies keeping a node, but not buying one.
             with snapshot.trying():
                 kept = [snapshot.place(pod, accepting) for pod in leaving if not needs_a_node(pod)]
             until = self._kernel.now + self._nomination
             self._nominated.update((name, until) for name in (*packing.used, *reserved, *kept) if name is not None)
+            returning = [*unreplaced, *filter(needs_a_node, leaving)]
+            self._consolidation.in_flight = [pod for pod in returning if snapshot.table.node_of(pod.uid) in accepting]
+            for pod in self._consolidation.in_flight:
+                snapshot.take_off(pod)
             yield packing, places
 
     # -- disruption -------------------------------------------------------------------------------------------

@@ -69,10 +69,13 @@ class Packing:
             for name, _ in pools
         }
 
-    def place(self, pods: Iterable[PodView], nodes: Collection[str]) -> None:
+    def place(
+        self, pods: Iterable[PodView], nodes: Collection[str], nodes_of: Mapping[str, Collection[str]] = {}
+    ) -> None:
         """Find a place for every pod, large ones first, on ``nodes`` or on machines to be bought.
 
         A pod that finds none is tried again as long as others do: it may belong near one of them.
+        ``nodes_of`` replaces ``nodes`` for some pods, by uid.
         """
         queue = sorted(pods, key=_size)
         if any(pod.spec.topology_spread_constraints for pod in queue):
@@ -82,7 +85,7 @@ class Packing:
             without: set[Hashable] = set()
             for pod in queue:
                 too_many = self._most is not None and len(self.claims) > self._most
-                if too_many or kind_of(pod) in without or not self._place(pod, nodes):
+                if too_many or kind_of(pod) in without or not self._place(pod, nodes_of.get(pod.uid, nodes)):
                     without.add(kind_of(pod))
                     left.append(pod)
             if len(left) == len(queue):

@@ -89,13 +89,13 @@ def test_a_node_whose_pods_fit_on_a_cheaper_one_is_replaced_once_that_is_there()
     assert groups_of(scaled) == ["small"]
 
 
-def oversized(budget="100%", least=0):
+def oversized(budget="100%", least=0, cores=(2, 1.9, 1.8)):
     """Three large nodes each have a pod that fills a small one, and cannot join the others."""
     large = {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 3, "min": least}
     groups = {"small": GROUPS["small"] | {"start_up": "90s"}, "large": GROUPS["large"] | large}
     scaled = Scaled(groups, scaler=pool(budgets=[budget]))
-    for number in range(3):
-        scaled.add(f"p{number}", cpu=2, memory="8Gi", node_name=f"large-{number}")
+    for number, cpu in enumerate(cores):
+        scaled.add(f"p{number}", cpu=cpu, memory="8Gi", node_name=f"large-{number}")
     return scaled
 
 
@@ -108,6 +108,12 @@ def test_replacements_follow_each_validation_within_the_budget_and_the_least_siz
     scaled = oversized(budget, least)
     scaled.run(100)
     assert orders(scaled) == [("small", 25), ("small", 40), ("small", 55)][:count]
+
+
+def test_a_node_waits_if_its_pod_would_take_the_machine_that_starts_for_another():
+    scaled = oversized(cores=(1.8, 1.9, 2))
+    scaled.run(100)
+    assert orders(scaled) == [("small", 25)], "larger pods are packed first"
 
 
 def test_the_next_method_follows_a_failed_validation_at_once():
