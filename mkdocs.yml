@@ -69,6 +69,7 @@ nav:
       - guides/capacity.md
       - guides/cluster-history.md
   - Experiments:
+      - guides/defaults.md
       - guides/python.md
       - guides/search.md
       - guides/sweeps.md

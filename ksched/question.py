@@ -1,7 +1,7 @@
 """The question of a comparison: its metrics, and the baseline, rival, replicates, table and picture that suit them.
 
-The user's metrics come first, and otherwise the workload chooses. ``ksched compare TRACE`` asks before its runs, and a
-report after them. Both gather the facts with :func:`workload_of`. A metric names its own topic where it is declared.
+The user's metrics come first, and otherwise the workload chooses. A study with ``defaults: auto`` asks before its runs,
+and stores the choice. For any other, a report asks after them. A metric names its own topic where it is declared.
 """
 
 from __future__ import annotations
@@ -86,12 +86,14 @@ class TraceTraits(NamedTuple):
         is_cluster: Whether it has the objects of a Kubernetes cluster.
         has_prices: Whether all its nodes have a price.
         unequal_resources: The resources by which to weigh its nodes; none if these are all of one size.
+        kubernetes: The modelled version that is nearest to its nodes', if they record one.
     """
 
     own_metric: str = ""
     is_cluster: bool = False
     has_prices: bool = False
     unequal_resources: tuple[str, ...] = ()
+    kubernetes: str = ""
 
 
 def shared_traits(traits: Sequence[TraceTraits]) -> TraceTraits:
@@ -198,9 +200,11 @@ class Question(NamedTuple):
         return self.metrics[0].partition(".")[0] if self.metrics else ""
 
 
-def choose_question(named: Sequence[str], workload: Workload, known: Mapping[str, Declared]) -> Question:
-    """Return the question of the ``named`` metrics, or without any that of the workload."""
-    metrics = tuple(named) or _metrics_of(workload)
+def choose_question(
+    named: Sequence[str], workload: Workload, known: Mapping[str, Declared], stored: Sequence[str] = ()
+) -> Question:
+    """Return the question of the ``named`` metrics, or else the ``stored`` one, or else that of the workload."""
+    metrics = tuple(named or stored) or _metrics_of(workload)
     question = Question(metrics, further=() if named else _further_metrics(workload))
     if first := known.get(question.metric):
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)

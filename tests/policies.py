@@ -1,8 +1,9 @@
 """A policy as a configuration, for tests that build a scheduler themselves."""
 
-from ksched.policies import ClusterTraits, complete, read_policy
+from ksched.policies import ClusterTraits, complete
+from ksched.study.chosen_policy import choose_policy
 
 
 def configuration_of(given, name=None, kubernetes=None):
     """Read a policy, and load it for a cluster that needs no further plugins."""
-    return complete(read_policy(given, name), ClusterTraits(), kubernetes).load()
+    return complete(choose_policy(given, name), ClusterTraits(), kubernetes).load()

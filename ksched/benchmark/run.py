@@ -15,11 +15,11 @@ from ksched.evaluation.run import label_of
 from ksched.experiments.expand import merge
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.rivals import orders_jobs
 from ksched.experiments.store import INPUTS
 from ksched.experiments.sweep import default_output, run_plans
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.study.policy_traits import orders_jobs
 from ksched.traces.sources import load_workload, provide_trace
 
 

@@ -106,7 +106,8 @@ def _of_manifests(
     from ksched.framework.kubernetes.version import version_of_nodes
     from ksched.inspection.manifests.explain import explain_objects
     from ksched.inspection.manifests.objects import Manifests
-    from ksched.policies import ClusterTraits, complete, read_policy
+    from ksched.policies import ClusterTraits, complete
+    from ksched.study.chosen_policy import choose_policy
 
     gc.disable()
     by_file = {path: _read(path) for path in manifests}
@@ -114,7 +115,10 @@ def _of_manifests(
     gc.freeze()  # the objects live until exit, so the garbage collector need not scan them
     gc.enable()
     version = kubernetes or version_of_nodes(objects)
-    configuration = complete(read_policy(profile), ClusterTraits.of_objects(objects), version).load()
+    completed = complete(choose_policy(profile), ClusterTraits.of_objects(objects), version)
+    for route in completed.routes:
+        typer.echo(route, err=True)
+    configuration = completed.load()
     try:
         return explain_objects(objects, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
     except InputError as error:

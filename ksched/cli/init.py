@@ -74,6 +74,8 @@ EXPERIMENT = """\
 #   ksched compare my_experiment.yaml
 #
 name: my-experiment
+# ksched chooses the keys that this file leaves out, such as a rival. --dry-run lists them.
+defaults: auto
 question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}
 # The metrics that get a verdict. Testing more of them needs more draws.
@@ -83,12 +85,10 @@ figures: false
 
 axes:
   policy:
-    default:
-      plugins: [GpuShare]
+    default: {}
     # Exactly these plugins score, with these weights.
     my-policy:
       score: {"my_policy.py:MyPolicy": 5, NodeResourcesFit: 1}
-      plugins: [GpuShare]
 
 # For a trace of your own, or the sample beside this file: {path: trace, replicates: {draws: 8}}
 trace:
@@ -96,7 +96,6 @@ trace:
   generate: {pods: 1000, nodes: 50}
   # Every policy runs on the same eight workloads.
   replicates: {draws: 8}
-  replay: {mode: timestamp, decisions: none}
 
 # Under every policy, a preempted job starts again from the beginning. With `resume`, it keeps its work.
 on_preemption: restart

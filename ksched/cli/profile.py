@@ -30,9 +30,10 @@ def show(
     """Print the effective configuration: every plugin at every point, every weight and argument, and what is added."""
     import yaml
 
-    from ksched.policies import ANY_CLUSTER, ClusterTraits, complete, read_policy
+    from ksched.policies import ANY_CLUSTER, ClusterTraits, complete
+    from ksched.study.chosen_policy import choose_policy
 
-    policy = read_policy(file, name)
+    policy = choose_policy(file, name)
     completed = complete(policy, ClusterTraits(), kubernetes)
     configuration = completed.load()
     for addition in completed.additions:
@@ -59,14 +60,14 @@ def export(
 ) -> None:
     """Print the smallest configuration that makes a real kube-scheduler act as a policy, or say why there is none."""
     from ksched.objects.manifests import written_whole
-    from ksched.policies import read_policy
     from ksched.policies.export import export_policy
+    from ksched.study.chosen_policy import choose_policy
 
     if scheduler_name == "":
         raise InputError("the name is empty", where="--scheduler-name")
     if output is not None and output.resolve() == Path(policy).resolve():
         raise InputError("this would overwrite the policy", where=str(output), hint="choose another file")
-    text = export_policy(read_policy(policy, name), kubernetes, scheduler_name).text()
+    text = export_policy(choose_policy(policy, name), kubernetes, scheduler_name).text()
     if output is None:
         typer.echo(text, nl=False)
         return

@@ -16,15 +16,17 @@ import typer
 
 from ksched.cli.options import DataFolder, Verbose
 from ksched.cli.plugins import own_plugins, warn_of_plugin
+from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table, print_table, same_in_all
 from ksched.errors import InputError, short_path
 
 if TYPE_CHECKING:
-    from ksched.evaluation.pilot import Pilot
-    from ksched.experiments.of_trace import TraceStudy
     from ksched.experiments.plan import Plan
     from ksched.experiments.sweep import Sweep
     from ksched.report.analysis.precision import PrecisionTarget
+    from ksched.study.facts import Purpose
+    from ksched.study.flags import TraceStudy
+    from ksched.study.planner import Planner
 
 console = Console(stderr=True)
 out = Console()
@@ -55,7 +57,7 @@ Events = Annotated[
         "(python -m ksched.sim.event_log A B). With several runs a folder with one file for each.",
     ),
 ]
-DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the plan and run nothing.")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the runs and what ksched chose, and run nothing.")]
 Yes = Annotated[bool, typer.Option("--yes", help="Skip the confirmation for large experiments.")]
 Figures = Annotated[
     bool | None,
@@ -79,6 +81,14 @@ Policies = Annotated[
         metavar="NAME",
         help="For a trace: a policy to study, such as mine.py, mine.py:Class or backfill+best-fit. It is compared "
         "with a baseline and a rival. May be repeated.",
+    ),
+]
+Arguments = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME=VALUES",
+        help="With --policy: set an argument of its plugin, as in memory=0.3, or sweep it: memory=0,0.3,3. "
+        "May be repeated.",
     ),
 ]
 Rivals = Annotated[
@@ -159,12 +169,16 @@ def run(
     yes: Yes = False,
 ) -> None:
     """Run an experiment. Finished runs are reused; interrupted and failed runs are repeated."""
-    plan = _plan(experiment, only, data, yes)
+    from ksched.study.loading import purpose_of
+
+    planner = _planner(experiment, None, data, yes, purpose_of(experiment))
+    plan = _first_plan(planner, output, only, dry_run)
     if dry_run:
         _show_plan(plan, output)
         return
+    options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "events": events}
     with _checked_and_reserved(plan, output, executor):
-        sweep = _run(plan, output, jobs=jobs, executor=executor, profile_plugins=profile_plugins, events=events)
+        sweep = _run(planner, only, output, options)
     if profile_plugins:
         print_timing(sweep)
     sweep.raise_failures()
@@ -198,17 +212,19 @@ def compare(
     metric: Metrics = None,
     price: Prices = None,
     baseline: Baseline = None,
+    arg: Arguments = None,
 ) -> None:
     """Compare policies in an experiment or on a trace, print a table and write a self-contained HTML report."""
     from ksched.cli.report import report_if_changed
-    from ksched.evaluation.metrics import experiment_metrics, require_values
-    from ksched.evaluation.pilot import Pilot, has_periods
     from ksched.evaluation.run import why_no_verdict
     from ksched.experiments.executors import default_jobs
-    from ksched.experiments.file import FILE, is_experiment_file
-    from ksched.experiments.of_trace import TraceStudy
+    from ksched.experiments.file import FILE
     from ksched.report.analysis.precision import parse_target
     from ksched.result_directory.layout import SEPARATE_PERIOD
+    from ksched.study.facts import Purpose
+    from ksched.study.first_replays import has_periods
+    from ksched.study.flags import TraceStudy
+    from ksched.study.metrics import experiment_metrics, require_values
 
     study = TraceStudy(
         tuple(policy or ()),
@@ -218,31 +234,27 @@ def compare(
         autoscales=autoscale,
         rivals=tuple(rival or ()),
         metrics=_metric_names(metric or ()),
-        tries_periods=until is None,
         prices=_parse_prices(price or ()),
         baseline=baseline or "",
+        arguments=tuple(arg or ()),
     )
     path = _one_path(experiment, output, dry_run=dry_run)
-    plan_study = partial(_plan, path, only, data, yes)
-    plan = plan_study(study)
+    planner = _planner(path, study, data, yes, Purpose.VERDICT if until is None else Purpose.PRECISION)
+    plan = _first_plan(planner, output, only, dry_run)
     primary = experiment_metrics(plan.experiment)
-    require_values(plan, primary, "--metric" if metric else plan.experiment.document.where(("primary",)))
+    require_values(plan, primary, plan.experiment.document.where(("primary",)))
     target = parse_target(until, primary.known) if until is not None else None
     if target is not None and (has_periods(plan) or has_periods(plan, SEPARATE_PERIOD)):
         hint = "leave it out, or use `replicates: {draws: N}`"
         raise InputError("the periods cover the whole trace, so there are none to add", where="--until", hint=hint)
     if not only and (obstacle := why_no_verdict(plan, primary)):
         _warn(obstacle)
-    if study.policies and not plan.experiment.focus:
-        _warn(f"{study.policies[0]} is the baseline, so it is compared with its rivals; --baseline names another")
     if dry_run:
         _show_plan(plan, output)
         return
     options = {"jobs": jobs, "executor": executor, "profile_plugins": profile_plugins, "with_notes": verbose}
-    is_trace = not is_experiment_file(path, study)
-    pilot = Pilot(study, plan_study, _warn, _inform) if is_trace and not only else None
     with _checked_and_reserved(plan, output, executor):
-        sweep = _run(plan, output, target, pilot, find_divergences=False, **options)
+        sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
         if sweep.result.done or sweep.result.kept:
             figures = (plan.experiment.figures or None) if figures is None else figures
             jobs = jobs or min(default_jobs(), len(plan.selected))
@@ -256,8 +268,8 @@ def compare(
 
 def _metric_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Resolve the metrics for an experiment file, in which a reference has to work from any folder."""
-    from ksched.experiments.of_trace import absolute_reference
     from ksched.report.analysis.primary import is_reference, resolve_metrics
+    from ksched.study.policy_traits import absolute_reference
 
     names = []
     for text in texts:
@@ -319,19 +331,32 @@ def _one_path(sources: list[Path], output: Path | None, *, dry_run: bool) -> Pat
     return inputs / trace.name
 
 
-def _plan(path: Path, only: list[str] | None, data: Path | None, yes: bool, study: TraceStudy | None = None) -> Plan:
-    from ksched.experiments import load_experiment, make_plan
+def _planner(path: Path, study: TraceStudy | None, data: Path | None, yes: bool, purpose: Purpose) -> Planner:
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS
     from ksched.experiments.worker_process import start_small
+    from ksched.study.loading import given_experiment
+    from ksched.study.planner import Planner
 
     start_small()
-    experiment = load_experiment(path, study=study, data=data)
+    experiment = given_experiment(path, study, data)
     cells = count_cells(experiment)
     if cells > MANY_CELLS and not yes and sys.stdin.isatty():
         yes = typer.confirm(f"The axes multiply to {cells:,} runs. Continue?", abort=True)
+    return Planner(experiment, data=data, purpose=purpose, many=yes, notify=_inform)
+
+
+def _first_plan(planner: Planner, output: Path | None, only: list[str] | None, dry_run: bool) -> Plan:
+    """Plan before any run. A command that makes no first replays takes the facts from those that are stored."""
+    from ksched.experiments.sweep import default_output
+
     with console.status("reading the experiment and its traces"):
-        return make_plan(experiment, only=only or (), data=data, many=yes)
+        if only or dry_run:
+            planner.recall(output or default_output(planner.experiment.name))
+        plan = planner.plan(only or ())
+    if (only or dry_run) and planner.open_facts:
+        _inform(f"the whole study may choose otherwise, once a first replay has shown {planner.open_facts[0].value}")
+    return plan
 
 
 @contextmanager
@@ -362,29 +387,32 @@ def _checked_and_reserved(plan: Plan, output: Path | None, executor: str) -> Abs
 
 
 def _run(
-    plan: Plan,
+    planner: Planner,
+    only: list[str] | None,
     output: Path | None,
+    options: dict[str, Any],
     target: PrecisionTarget | None = None,
-    pilot: Pilot | None = None,
-    **options: Any,
 ) -> Sweep:
-    """Run a plan with the ``options`` of run_plan, and print how many runs were made."""
-    from ksched.experiments.sweep import run_plan, with_earlier_runs
+    """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
+    from ksched.experiments.sweep import run_plan
 
     run_one: Callable[..., Sweep] = partial(run_plan, output=output, **options)
     started = time.monotonic()
     with exiting_on_interrupt():
-        if pilot is not None:
-            plan = pilot.settle(plan, partial(run_one, with_notes=False))
+        if not only:
+            run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
+            planner.settle(run_first)
+            planner.preview(run_first)
+        plan = planner.plan(only or ())
         sweep = run_one(plan) if target is None else _until(target, run_one, plan)
-    sweep = with_earlier_runs(sweep, pilot.run_ids if pilot else [])
+    sweep = planner.finish(sweep)
     result = sweep.result
     if plan.experiment.exports and (result.done or result.kept):
         from ksched.report.export.load_curves import write_exports
 
         write_exports(sweep.directory)
     console.print(
-        f"{len(result.done)} runs done in {time.monotonic() - started:.1f} s, {len(result.kept)} kept, "
+        f"{count(len(result.done), 'run')} done in {time.monotonic() - started:.1f} s, {len(result.kept)} kept, "
         f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}"
     )
     return sweep
@@ -394,8 +422,8 @@ def _warn(text: str) -> None:
     console.print(f"warning: {text}", highlight=False, markup=False, soft_wrap=True)
 
 
-def _inform(text: str) -> None:
-    console.print(text, highlight=False, markup=False, soft_wrap=True)
+def _inform(message: object) -> None:
+    console.print(str(message), highlight=False, markup=False, soft_wrap=True)
 
 
 def _until(target: PrecisionTarget, run_one: Callable[[Plan], Sweep], plan: Plan) -> Sweep:
@@ -426,6 +454,10 @@ def _show_plan(plan: Plan, output: Path | None) -> None:
     print_table(out, header, rows, dispensable=[name for name in same_in_all(header, rows) if name in axes])
     if len(states) > _SHOWN_RUNS:
         out.print(f"... and {len(states) - _SHOWN_RUNS:,} more")
+    if choices := [*plan.experiment.choices, *plan.choices]:
+        out.print("\nksched chose these keys. Set one to change it:")
+        for choice in choices:
+            out.print(f"  {choice}", highlight=False, markup=False, soft_wrap=True)
     console.print(f"{len(states)} runs, {states.count('done')} of them finished in {short_path(directory.root)}")
 
 

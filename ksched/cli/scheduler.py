@@ -46,14 +46,15 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does.
     """
-    from ksched.policies import ANY_CLUSTER, complete, read_policy
+    from ksched.policies import ANY_CLUSTER, complete
+    from ksched.study.chosen_policy import choose_policy
 
     try:
         from ksched.live.scheduler import Lease, schedule
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched scheduler") from None
 
-    policy = read_policy(profile)
+    policy = choose_policy(profile)
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
         return complete(policy, ANY_CLUSTER, kubernetes).load().named(scheduler_name)
@@ -116,14 +117,15 @@ def extender(
     """
     import yaml
 
-    from ksched.policies import ClusterTraits, complete, read_policy
+    from ksched.policies import ClusterTraits, complete
+    from ksched.study.chosen_policy import choose_policy
 
     try:
         from ksched.live.extender import caller, serve
     except ModuleNotFoundError as error:
         raise not_installed(error, "ksched extender") from None
 
-    policy = read_policy(profile)
+    policy = choose_policy(profile)
     cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:

@@ -52,10 +52,11 @@ def serve(
         raise not_installed(error, "ksched serve", "serve") from None
     from ksched.cluster import Cluster
     from ksched.cluster.missing_input import warning_after_decisions
-    from ksched.policies import ANY_CLUSTER, complete, read_policy
+    from ksched.policies import ANY_CLUSTER, complete
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
+    from ksched.study.chosen_policy import choose_policy
 
     if controllers not in ("all", "none"):
         raise InputError(f"{controllers!r} is neither all nor none", where="--controllers")
@@ -70,7 +71,7 @@ def serve(
             raise InputError("the api-server alone has no nodes and no scheduler", where="--controllers")
         cluster = api_server_alone()
     else:
-        cluster = new_cluster(complete(read_policy(profile), ANY_CLUSTER).load(), nodes=nodes)
+        cluster = new_cluster(complete(choose_policy(profile), ANY_CLUSTER).load(), nodes=nodes)
     if snapshot is not None:
         typer.echo(f"{load_snapshot(cluster, snapshot):,} objects of {snapshot}")
     pace = _pace(cluster.kernel, speed)

@@ -15,11 +15,12 @@ import pandas as pd
 from ksched import traces
 from ksched.common.csv_files import NUMBER, TEXT, read_plain
 from ksched.errors import InputError
-from ksched.experiments.file import FILE, load_experiment
+from ksched.experiments.file import FILE
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.sweep import run_plans
 from ksched.objects.manifests import written_whole
+from ksched.study.loading import load_experiment
 
 REAL = "real"
 PRESETS = ("realistic", "ideal")

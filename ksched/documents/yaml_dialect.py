@@ -93,10 +93,14 @@ def load(text: str) -> Iterator[tuple[Any, YamlPlaces]]:
         raise
 
 
-def dump(documents: Sequence[Any]) -> str:
-    """Serialize plain data as YAML, one document each, keys in the order given."""
+def dump(documents: Sequence[Any], *, is_compact: bool = False) -> str:
+    """Serialize plain data as YAML, one document each, keys in the order given.
+
+    If ``is_compact``, a list or mapping of scalars takes one line.
+    """
+    style = None if is_compact else False
     return yaml.dump_all(
-        documents, Dumper=_Dumper, sort_keys=False, default_flow_style=False, allow_unicode=True, width=2**30
+        documents, Dumper=_Dumper, sort_keys=False, default_flow_style=style, allow_unicode=True, width=2**30
     )
 
 

@@ -5,29 +5,30 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ksched.common.files import scratch_folder
 from ksched.errors import InputError
-from ksched.evaluation.metrics import experiment_metrics, require_values
 from ksched.evaluation.result import Evaluation
 from ksched.experiments.executors import PROCESSES
 from ksched.experiments.expand import merge
 from ksched.experiments.file import SEED, Experiment
-from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.inline import Inputs
-from ksched.experiments.plan import Plan, make_plan
-from ksched.experiments.reuse import is_outdated
+from ksched.experiments.plan import Plan
 from ksched.experiments.store import ResultStore
 from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
+from ksched.policies import names_of
 from ksched.report.analysis.primary import NamedMetrics
 from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Function, Metric
 from ksched.report.page.validity import NEEDS_DRAWS, USUAL_TESTS, disclosures, unreachable, untested_by_periods
 from ksched.result_directory.layout import SEPARATE_PERIOD
+from ksched.study.flags import label_of_names, unused_label
+from ksched.study.metrics import experiment_metrics, require_values
+from ksched.study.planner import Planner, run_in_scratch, to_stderr
 
 _CALLER = "ksched.evaluate"
 _TRACE_KEYS = ("edit", "replay", "replicates")
@@ -67,7 +68,8 @@ def evaluate(
         isolate: Whether each run gets its own copy of the policy. With False, your own objects run in this process,
             one run after another, for debugging and online learning. Such runs are never reused or simulated again.
         **keys: Any key of an experiment file, and the trace's ``edit``, ``replay`` and ``replicates``. ``seed`` may be
-            a list or range.
+            a list or range. With ``defaults="auto"``, ksched chooses the other keys as ``ksched compare TRACE`` does,
+            and ``baseline`` and ``rivals`` may name policies that are not listed.
 
     Returns:
         The results.
@@ -93,12 +95,15 @@ def evaluate(
         jobs = 1
     with nullcontext() if isolate else _lending(inputs):
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
-        primary = experiment_metrics(experiment, functions)
-        plan = make_plan(experiment, data=None if data is None else Path(data), many=True)
-        require_values(plan, primary, experiment.document.where(("primary",)))
-        if progress and (obstacle := why_no_verdict(plan, primary)):
-            sys.stderr.write(f"warning: {obstacle}\n")
-        sweep = _run(plan, output, inputs.usable_jobs(jobs), executor, progress)
+        planner = Planner(experiment, data=data, metrics=functions, notify=to_stderr if progress else None)
+        primary = experiment_metrics(planner.experiment, functions)
+        require_values(planner.plan(), primary, experiment.document.where(("primary",)))
+        run = partial(_run, output=output, jobs=inputs.usable_jobs(jobs), executor=executor, progress=progress)
+        planner.settle(partial(run, find_divergences=False))
+        primary = experiment_metrics(planner.experiment, functions)
+        if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
+            to_stderr(f"warning: {obstacle}")
+        sweep = planner.finish(run(planner.plan(), find_divergences=is_isolating()))
     warn_of_private_changes(sweep)
     sweep.raise_failures()
     if progress:
@@ -124,27 +129,14 @@ def _lending(inputs: Inputs) -> Iterator[None]:
         unload_files()  # later runs must not start from what these have left
 
 
-def _run(plan: Plan, output: Path | str | None, jobs: int | None, executor: str, progress: bool) -> Sweep:
-    cache = None
-    if output is None:  # a directory for each call, so that earlier results stay valid
-        cache = scratch_folder() / "runs"
-        output = _scratch_directory(plan)
+def _run(
+    plan: Plan, *, output: Path | str | None, jobs: int | None, executor: str, progress: bool, find_divergences: bool
+) -> Sweep:
     if jobs is None and executor == PROCESSES and _is_small(plan):
         jobs = 1
-    resimulates = cache is None and is_isolating()
-    return run_plan(
-        plan, output, jobs=jobs, executor=executor, progress=progress, cache=cache, find_divergences=resimulates
-    )
-
-
-def _scratch_directory(plan: Plan) -> Path:
-    """Choose a directory in which the plan replaces no run that an earlier result reads."""
-    name = plan.experiment.document.text + canonical_json(plan.to_json())
-    while True:
-        name = sha256(name)[:ID_LENGTH]
-        store = ResultStore(scratch_folder() / name)
-        if not any(is_outdated(spec, store.facts(spec.run_id)) for spec in plan.selected):
-            return store.root
+    if output is None:
+        return run_in_scratch(plan, jobs=jobs, executor=executor, progress=progress)
+    return run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, find_divergences=find_divergences)
 
 
 def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:
@@ -210,9 +202,38 @@ def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, k
         axes["trace"] = {label: merge(inputs.trace(one, nodes), options) for label, one in labelled.items()}
     else:
         keys["trace"] = merge(inputs.trace(keys.get("trace", workload), nodes), options)
+    if keys.get("defaults") == "auto":
+        return _with_roles(keys | {"axes": axes}, policies)
     if not isinstance(policies, Mapping | list | tuple):
         policies = {"default": {}, label_of(policies): policies}
     return keys | {"axes": {"policy": _labelled(policies), **axes}}
+
+
+def _with_roles(keys: dict[str, Any], given: Any) -> dict[str, Any]:
+    """List the given policies, and the baseline and rivals that are only named. The defaults add the others."""
+    policies: dict[str, Any] = {}
+
+    def add(policy: Any) -> str:
+        if isinstance(policy, str) and policy in policies:
+            return policy
+        label = label_of_names(names_of(policy) or [policy]) if isinstance(policy, str) else label_of(policy)
+        label = unused_label(label, policies)
+        policies[label] = policy
+        return label
+
+    if isinstance(given, Mapping | list | tuple):
+        policies |= _labelled(given)
+    elif given is not None:
+        keys.setdefault("focus", [add(given)])
+    if isinstance(keys.get("baseline"), Mapping) and "policy" in keys["baseline"]:
+        baseline = add(keys["baseline"]["policy"])
+        keys["baseline"] = {**keys["baseline"], "policy": baseline}
+        policies = {baseline: policies[baseline], **policies}
+    if isinstance(keys.get("rivals"), list | tuple):
+        keys["rivals"] = [add(rival) for rival in keys["rivals"]]
+    if policies:
+        keys["axes"] = {"policy": policies, **keys["axes"]}
+    return keys
 
 
 def _labelled(values: Iterable[Any]) -> dict[str, Any]:

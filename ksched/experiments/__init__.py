@@ -2,8 +2,7 @@
 
 Where to change what:
 
-- To change what ``ksched compare TRACE`` compares: ``of_trace.py`` writes the experiment, and ``rivals.py`` chooses
-  the rival.
+- To change a default, or what ``ksched compare TRACE`` compares: ``ksched/study/defaults.py``.
 - To change when a finished run is reused: ``identity.py`` for its ID, and ``reuse.py`` for the files that it used.
 - To run elsewhere: an executor in ``executors.py``.
 """
@@ -15,17 +14,17 @@ from typing import TYPE_CHECKING
 from ksched.common.lazy_names import lazy_lookup
 
 if TYPE_CHECKING:
-    from ksched.experiments.file import load_experiment
     from ksched.experiments.plan import make_plan
-    from ksched.experiments.sweep import Sweep, run_experiment, run_plan
+    from ksched.experiments.sweep import Sweep, run_plan
+    from ksched.study.loading import load_experiment, run_experiment
 
 __all__ = ["Sweep", "load_experiment", "make_plan", "run_experiment", "run_plan"]
 
 _HOME = {
-    "load_experiment": "file",
+    "load_experiment": ".study.loading",
     "make_plan": "plan",
     "Sweep": "sweep",
-    "run_experiment": "sweep",
+    "run_experiment": ".study.loading",
     "run_plan": "sweep",
 }
 

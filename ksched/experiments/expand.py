@@ -96,6 +96,12 @@ def expand(experiment: Experiment) -> list[Cell]:
     return cells
 
 
+def expand_first_seed(experiment: Experiment) -> list[Cell]:
+    """List the cells of the first seed."""
+    seeds = experiment.axes[SEED]
+    return expand(replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=seeds.values[:1])}))
+
+
 def _place_of(document: Document, axis: Axis) -> KeyPath:
     """Locate an axis or a tuned argument in the file."""
     written: KeyPath = ("axes", axis.name)

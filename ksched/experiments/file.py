@@ -28,7 +28,7 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Literal, NamedTuple, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
@@ -39,18 +39,16 @@ from ksched.common.options import Options
 from ksched.documents import Document, KeyPath, described, load_documents, read_document, validated
 from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError, nearest
-from ksched.experiments.of_trace import FIRST_LINE, TraceStudy, experiment_of_trace
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
-from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDirectory
+from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.replay_options import ReplayOptions
 from ksched.traces.edit.edits import Price
-from ksched.traces.known_files import is_cluster_dump, refuse_known_file
 from ksched.traces.replicates import own_replicates
-from ksched.traces.sources import is_known_trace, workload_named
+from ksched.traces.sources import workload_named
 
 LATER_TARGETS = tuple(FEATURE_KEYS)
 """An axis with one of these names is user-defined if it has plain values or a target."""
@@ -87,6 +85,17 @@ class Axis:
         return [value.name for value in self.values]
 
 
+class Choice(NamedTuple):
+    """Something that ksched chose: the key that changes it, its value as YAML, and why."""
+
+    key: str
+    value: str
+    reason: str
+
+    def __str__(self) -> str:
+        return f"{self.key}: {self.value} ({self.reason})"
+
+
 @dataclass(frozen=True)
 class Experiment:
     """A read and checked experiment file. Fragments are still raw: placeholders are filled per run."""
@@ -105,6 +114,12 @@ class Experiment:
     focus: tuple[str, ...] = ()
     prices: Mapping[str, float] = field(default_factory=dict)
     placed_again: bool = False
+    defaults: Literal["auto", "fixed"] | None = None
+    rivals: tuple[str, ...] | None = None
+    choices: tuple[Choice, ...] = ()
+    """What ``defaults: auto`` chose."""
+    asks: tuple[str, ...] = ()
+    """The metrics of its question, if that was chosen before the runs."""
 
     @property
     def axis_values(self) -> dict[str, list[str]]:
@@ -134,10 +149,18 @@ class ExperimentKeys(Options):
 
     name: str = Field(description="letters, digits, `-`, `_` and `.`; results go to `results/<name>` by default")
     question: str = Field("", description="the research question, shown at the top of the report")
+    defaults: Literal["auto", "fixed"] | None = Field(
+        None,
+        description="`auto` chooses the keys that you leave out as `ksched compare TRACE` does; `fixed` gives them the "
+        "defaults on this page, as does no value, which warns where the two differ",
+    )
     baseline: dict[str, str] = Field(
         {}, description="axis and value the others are compared with; default: the first policy"
     )
     focus: list[str] = Field([], description="up to three policies under study, with which the report's finding begins")
+    rivals: list[str] | None = Field(
+        None, description="with `defaults: auto`, the listed policies to beat; `[]` for none; default: shipped ones"
+    )
     studies: list[str] = Field(
         [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
     )
@@ -176,75 +199,11 @@ class ExperimentKeys(Options):
 FILE = "experiment.yaml"
 
 
-def load_experiment(
-    path: Path | str, *, study: TraceStudy | None = None, replicate: bool | int = False, data: Path | None = None
-) -> Experiment:
-    """Read an experiment file, or take a trace for one that compares shipped policies on it.
-
-    ``study`` says what to compare on a trace, which is found under ``data``. Without it, ``replicate=True`` asks
-    for enough replicates of the trace for a verdict, and a number for so many draws.
-    Raises InputError that names file, line and dotted path of what is wrong.
-    """
-    if replicate is not False:
-        if study is not None:
-            raise InputError("'replicate' cannot be combined with 'study'", hint="use TraceStudy(draws=...)")
-        study = TraceStudy(draws=None if replicate is True else replicate)
-    path = Path(path)
-    file = path / FILE if path.is_dir() else path
-    if is_experiment_file(path, study):
-        if file.suffix not in (".yaml", ".yml"):
-            refuse_known_file(file, "experiment")
-        for option, hint in _trace_options(study).items():
-            raise InputError(f"{option} applies to a trace, not to an experiment file", where=str(file), hint=hint)
-        document = read_document(file, "experiment file")
-    elif of_trace := experiment_of_trace(path, study, data):
-        text, folder = of_trace
-        file = folder / FILE
-        (document,) = load_documents(text, str(file))
-    else:
+def read_experiment_file(file: Path) -> Experiment:
+    """Read an experiment as it is written. Raise InputError that names file, line and dotted path of a mistake."""
+    if not file.exists():
         raise InputError("there is no such experiment file", where=str(file), hint=_other_experiments(file))
-    return read_experiment(document, file)
-
-
-def is_experiment_file(path: Path, study: TraceStudy | None = None) -> bool:
-    """Return whether a path names an experiment file or its folder, and not a trace.
-
-    A result directory may have the name of a trace. Without a ``study`` it stands for its experiment. With one, it does
-    so only if a user wrote the experiment, and the study asks for nothing that needs a trace.
-    """
-    file = path / FILE if path.is_dir() else path
-    if not file.exists() or is_cluster_dump(path):
-        return False
-    holds_results = file.is_file() and ResultDirectory(path).plan_file.is_file()
-    if study is not None and holds_results and is_known_trace(str(path)):
-        return not _trace_options(study) and not file.read_bytes().startswith(FIRST_LINE.encode())
-    return True
-
-
-def _trace_options(study: TraceStudy | None) -> dict[str, str]:
-    """Return the options in a study that apply only to a trace, and how an experiment file says the same."""
-    hints: dict[str, str] = {}
-    if study is None:
-        return hints
-    if study.draws is not None:
-        hints["--draws"] = f"write 'replicates: {{draws: {study.draws}}}' under 'trace'"
-    if study.policies:
-        hints["--policy"] = "add it under 'axes: policy', or select one of those with --only policy=NAME"
-    if study.rivals:
-        hints["--rival"] = "add it under 'axes: policy', and name your own policy under 'focus'"
-    if study.metrics:
-        hints["--metric"] = f"write 'primary: [{', '.join(study.metrics)}]'"
-    if study.loads:
-        hints["--load"] = f"write 'edit: {{load: {study.loads[0]:g}}}' under 'trace'"
-    if study.quotas:
-        hints["--quota"] = "add a policy with 'args: {Kueue: {nominalQuotas: {QUEUE: {RESOURCE: AMOUNT}}}}'"
-    if study.prices:
-        hints["--price"] = "write 'prices: {POOL: PRICE}'"
-    if study.baseline:
-        hints["--baseline"] = "add it under 'axes: policy', and write 'baseline: {policy: NAME}'"
-    if study.autoscales:
-        hints["--autoscale"] = "write 'autoscaling: {recorded: true}'"
-    return hints
+    return read_experiment(read_document(file, "experiment file"), file)
 
 
 def read_experiment(document: Document, file: Path) -> Experiment:
@@ -283,7 +242,18 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         prices=top.prices,
         placed_again=top.placed_again,
         focus=_known(document, "focus", "policy", top.focus, axes["policy"].names),
+        defaults=top.defaults,
+        rivals=_rivals(document, top, axes["policy"].names),
     )
+
+
+def _rivals(document: Document, top: ExperimentKeys, policies: list[str]) -> tuple[str, ...] | None:
+    if top.rivals is None:
+        return None
+    if top.defaults != "auto":
+        hint = "add 'defaults: auto', or name the policies under study with 'focus'"
+        raise InputError("this key needs automatic defaults", where=document.where(("rivals",)), hint=hint)
+    return _known(document, "rivals", "policy", top.rivals, policies)
 
 
 def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict[str, Axis]:
@@ -573,7 +543,7 @@ def rewritten(experiment: Experiment, data: dict[str, Any], change: str) -> Expe
     Values keep the text that the user typed. Pass those that move to another key through ``Document.as_typed``.
     """
     (document,) = load_documents(dump([experiment.document.as_typed(data)]), f"{experiment.path} ({change})")
-    return read_experiment(document, experiment.path)
+    return replace(read_experiment(document, experiment.path), choices=experiment.choices, asks=experiment.asks)
 
 
 def is_trace_name(text: str) -> bool:

@@ -16,6 +16,7 @@ from ksched import traces
 from ksched.documents import Document, load_documents
 from ksched.experiments.file import Experiment, is_trace_name, read_experiment
 from ksched.experiments.identity import sha256
+from ksched.framework.configure.private_copy import is_isolating
 from ksched.policies.python_objects import DIGEST_LENGTH, PolicyInputs
 from ksched.traces import Trace
 from ksched.traces.known_files import dump_paths
@@ -28,7 +29,10 @@ class Inputs(PolicyInputs):
         """Read the keys of an experiment file. Paths are relative to the working directory; errors name ``caller``."""
         keys = dict(keys)
         is_layered = len(_policy_layers(keys)) > 1
-        for kind, convert in (("policy", self.policy if is_layered else self.submit), ("trace", self.trace)):
+        of_policy = self.policy if is_layered else self.submit
+        if keys.get("defaults") == "auto" and not is_layered:
+            of_policy = self._submit_with_names
+        for kind, convert in (("policy", of_policy), ("trace", self.trace)):
             axes = keys.get("axes")
             if keys.get(kind) is not None:
                 keys[kind] = convert(keys[kind])
@@ -39,6 +43,12 @@ class Inputs(PolicyInputs):
             self.submit_layers(_policy_layers(keys))
         (document,) = load_documents(yaml.safe_dump(keys, sort_keys=False, allow_unicode=True), caller)
         return read_experiment(_Unnumbered(document), Path(caller).absolute())
+
+    def _submit_with_names(self, given: Any) -> dict[str, Any]:
+        """Keep names such as ``backfill``, which choose defaults, unless a plugin has to be taken from memory."""
+        if isinstance(given, str) and ":" not in given and is_isolating():
+            return {"profile": given}
+        return self.submit(given)
 
     def trace(self, given: Any, nodes: Any = None) -> dict[str, Any]:
         """Convert a job table, a cluster dump, a Trace, a trace's name or folder, or a mapping to a fragment."""

@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 
 from ksched.documents import validated
 from ksched.errors import InputError, PluginWarning
-from ksched.experiments.expand import Cell, Fragment, count_cells, expand
+from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
-from ksched.experiments.file import SEED, AxisValue, Experiment
+from ksched.experiments.file import SEED, AxisValue, Choice, Experiment
 from ksched.experiments.identity import canonical_json, canonical_policy, installed_ksched, run_id, run_identity
 from ksched.experiments.reuse import apart_from_copies
 from ksched.experiments.workloads import TraceFragment as TraceFragment
@@ -33,6 +33,7 @@ from ksched.framework.requirements import (
 )
 from ksched.policies import ClusterTraits, PolicyFragment, complete, policy_of
 from ksched.policies.completion import as_written
+from ksched.policies.named_profiles import Route
 from ksched.policies.names import DECIDING_WEIGHT
 from ksched.question import TraceTraits, shared_traits
 from ksched.result_directory.axes import axis_filter
@@ -94,6 +95,10 @@ class Plan:
     """The features that take part in some run."""
     placed_again: Plan | None = None
     """The whole replays from an empty cluster, if the experiment asks for them."""
+    cluster: ClusterTraits = field(default_factory=ClusterTraits)
+    """What the policy of its first run was completed for."""
+    choices: tuple[Choice, ...] = ()
+    """What the completion of its policies chose, besides the choices of the experiment."""
 
     def __repr__(self) -> str:
         return f"<Plan of {self.experiment.name}: {len(self.runs)} runs, {len(self.selected)} selected>"
@@ -101,6 +106,7 @@ class Plan:
     def to_json(self) -> dict[str, Any]:
         """Return the content of plan.json: the grid, and the run of each cell."""
         experiment = self.experiment
+        choices = [choice._asdict() for choice in (*experiment.choices, *self.choices)]
         return {
             "schema_version": SCHEMA_VERSION,
             "experiment": experiment.name,
@@ -112,6 +118,8 @@ class Plan:
             **({"imports": {name: one.to_json() for name, one in self.imports.items()}} if self.imports else {}),
             **({"tuned_runs": list(self.tuned_runs)} if self.tuned_runs else {}),
             **({"placed_again": True} if self.placed_again else {}),
+            **({"asks": list(experiment.asks)} if experiment.asks else {}),
+            **({"choices": choices} if choices else {}),
             "traits": self.traits._asdict(),
             "runs": [{"run_id": run.spec.run_id, "axes": run.spec.axes, "cells": list(run.cells)} for run in self.runs],
         }
@@ -134,11 +142,10 @@ def make_plan(
     separate periods is also replayed itself, unless ``only_draws``. Raises InputError for a mistake in a fragment, a
     plugin or a trace of a selected run.
     """
-    total = count_cells(experiment)
-    if total > MANY_CELLS and not many:
-        raise InputError(
-            f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes to confirm"
-        )
+    if experiment.defaults == "auto":
+        problem = "automatic defaults apply only to comparisons and searches of policies"
+        raise InputError(problem, where=experiment.document.where(("defaults",)), hint="remove this key")
+    check_size(experiment, many)
     resolver = _Resolver(experiment, data, workloads or Workloads(experiment.folder, data))
     experiment = experiment if only_draws else _with_recorded_seed(experiment, resolver.workloads)
     wanted = axis_filter(experiment.axis_values, only)
@@ -172,7 +179,18 @@ def make_plan(
         traits=shared_traits(list(resolver.traits)),
         features=frozenset(resolver.features),
         placed_again=placed_again,
+        cluster=resolver.first_cluster or ClusterTraits(),
+        choices=tuple(resolver.choices),
     )
+
+
+def check_size(experiment: Experiment, many: bool) -> None:
+    """Raise InputError for more than MANY_CELLS cells, unless ``many`` confirms them."""
+    total = count_cells(experiment)
+    if total > MANY_CELLS and not many:
+        raise InputError(
+            f"the axes multiply to {total:,} runs", where=experiment.document.where(), hint="pass --yes to confirm"
+        )
 
 
 def _plan_placed_again(experiment: Experiment, resolver: _Resolver, specs: Mapping[str, RunSpec]) -> Plan:
@@ -200,8 +218,7 @@ def _with_recorded_seed(experiment: Experiment, workloads: Workloads) -> Experim
     may_need_it = any(key in experiment.document.text for key in ("draws", "separate_periods"))
     if any(one.value == RECORDED_SEED for one in seeds.values) or not may_need_it:
         return experiment
-    first = replace(experiment, axes={**experiment.axes, SEED: replace(seeds, values=seeds.values[:1])})
-    traces = {canonical_json(cell.trace.data): cell.trace for cell in expand(first)}
+    traces = {canonical_json(cell.trace.data): cell.trace for cell in expand_first_seed(experiment)}
     if not any(map(workloads.is_replayed_whole, traces.values())):
         return experiment
     values = (AxisValue(str(RECORDED_SEED), RECORDED_SEED, ()), *seeds.values)
@@ -221,6 +238,7 @@ class _Policy:
     canonical: dict[str, Any]
     hashes: dict[str, str]
     is_oracle: bool = False
+    routes: tuple[Route, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -246,6 +264,8 @@ class _Resolver:
         self.most_pods = 0
         self.traits: set[TraceTraits] = set()
         self.features: set[str] = set()
+        self.first_cluster: ClusterTraits | None = None
+        self.choices: dict[Choice, None] = {}
         self._run_ids: dict[tuple[str, int], str] = {}
 
     def resolve(self, cell: Cell) -> RunSpec:
@@ -254,7 +274,11 @@ class _Resolver:
         trace, replay = workload.trace, workload.replay
         self.most_pods = max(self.most_pods, trace.pods)
         self.traits.add(trace.question_traits)
-        policy = self._policy(cell.policy, kubernetes, trace.traits.in_replay(replay))
+        traits = trace.traits.in_replay(replay)
+        self.first_cluster = self.first_cluster or traits
+        policy = self._policy(cell.policy, kubernetes, traits)
+        for route in policy.routes:
+            self.choices[Choice("schedulerName", route.profile, str(route))] = None
         if policy.is_oracle and replay["mode"] == "timestamp":
             replay = _with_true_run_times(replay, cell)
         if trace.notes or trace.columns:
@@ -325,7 +349,12 @@ class _Resolver:
                 for profile in loaded.profiles:
                     check_group_placement(profile, where)
             policy = _Policy(
-                completed.source, loaded, canonical_policy(loaded), loaded.source_hashes(), completed.is_oracle
+                completed.source,
+                loaded,
+                canonical_policy(loaded),
+                loaded.source_hashes(),
+                completed.is_oracle,
+                completed.routes,
             )
         self._policies[key] = policy
         return policy

@@ -1,10 +1,10 @@
-"""Run an experiment, from its file to its results."""
+"""Run the plan of an experiment, and store its results."""
 
 from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
@@ -15,14 +15,12 @@ import ksched
 from ksched.common.encoding import printable
 from ksched.errors import InputError, short_path
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
-from ksched.experiments.file import SEED, load_experiment
+from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
-from ksched.experiments.inline import Inputs
-from ksched.experiments.plan import Plan, describe_run, make_plan
+from ksched.experiments.plan import Plan, describe_run
 from ksched.experiments.progress import ConsoleWatcher, show_import_notes
 from ksched.experiments.runner import SweepResult, Watcher, run_all
 from ksched.experiments.store import ResultStore, cache_run, link_run, pretty_json, update_dataset
-from ksched.framework.configure.plugin_modules import check_no_plugin_import
 from ksched.framework.configure.private_copy import PRIVATE_CHANGE
 from ksched.result_directory.layout import PLACED_AGAIN
 from ksched.runs.simulation import simulate
@@ -93,58 +91,6 @@ class Sweep:
 def default_output(name: str) -> Path:
     """Return the default result directory."""
     return Path("results") / name
-
-
-def run_experiment(
-    experiment: Path | str | Mapping[str, Any],
-    output: Path | str | None = None,
-    *,
-    only: Iterable[str] = (),
-    data: Path | str | None = None,
-    jobs: int | None = None,
-    executor: str = PROCESSES,
-    many: bool = False,
-    progress: bool = True,
-    profile_plugins: bool = False,
-) -> Sweep:
-    """Execute the unfinished runs of an experiment. Scripts need no ``if __name__ == "__main__":`` guard.
-
-    Args:
-        experiment: An experiment file, or a mapping with the same keys.
-        output: The result directory (default: ``results/<name>``).
-        only: Run selectors of the form ``axis=value``.
-        data: The folder of public traces (default: $KSCHED_DATA).
-        jobs: The number of worker processes (default: one per CPU, at most one per run; 1 runs in this process).
-        executor: "processes" or "dask://HOST:PORT".
-        many: Whether to allow more runs than the default limit.
-        progress: Whether to print progress.
-        profile_plugins: Whether to time every plugin (see :func:`ksched.timing`).
-
-    Returns:
-        The sweep. Runs whose policy failed are listed in its ``result.failed``.
-
-    Raises:
-        InputError: The experiment or an argument is invalid.
-
-    Examples:
-        >>> axes = {"policy": {"default": {}, "pack": {"score": {"BestFit": 1}}}}
-        >>> experiment = {"name": "example", "axes": axes, "trace": {"generate": {"nodes": 6, "pods": 40}}}
-        >>> sweep = ksched.run_experiment(experiment, jobs=1, progress=False, profile_plugins=True)
-        >>> len(sweep.table("jobs", policy="pack"))
-        38
-    """
-    check_no_plugin_import()
-    if isinstance(experiment, Mapping):
-        name = str(experiment.get("name"))
-        inputs = Inputs(ResultStore(Path(output or default_output(name))).inputs_folder(name))
-        loaded = inputs.experiment(experiment, "ksched.run_experiment")
-        jobs = inputs.usable_jobs(jobs)
-    else:
-        loaded = load_experiment(experiment)
-    plan = make_plan(loaded, only=only, data=None if data is None else Path(data), many=many)
-    sweep = run_plan(plan, output, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins)
-    warn_of_private_changes(sweep)
-    return sweep
 
 
 def warn_of_private_changes(sweep: Sweep) -> None:

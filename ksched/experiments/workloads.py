@@ -18,6 +18,7 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
 from ksched.experiments.file import DEFAULT_SEED
 from ksched.experiments.identity import canonical_json
+from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects import Node
 from ksched.objects.gpu import MILLI_PER_GPU
 from ksched.policies import ClusterTraits
@@ -30,6 +31,8 @@ from ksched.traces import Trace, replicates
 from ksched.traces.edit import TraceEdits
 from ksched.traces.edit.resampling import BLOCKS, Unit, describe_parts
 from ksched.traces.generator_config import GeneratorConfig
+from ksched.traces.kubernetes.recorded import is_cluster
+from ksched.traces.kubernetes.scheduler_names import scheduler_names
 from ksched.traces.load import requests
 from ksched.traces.named_workloads import origin_of
 from ksched.traces.nodes import cluster_nodes, later_nodes
@@ -99,6 +102,7 @@ class Workloads:
         self._build = lru_cache(maxsize=1)(partial(replicates.build_trace, data=data))
         self._generator = cache(lambda source: replicates.generator_of(self._build(source, "")))
         self._parts = cache(lambda source, edits, unit: describe_parts(self._build(source, edits).tables(), unit))
+        self._scheduler_names = cache(lambda source: scheduler_names(replicates.build_trace(source, "", data)))
         self._summary = cache(self._summarize)
         self.nodes = cache(self._all_nodes)
 
@@ -121,6 +125,15 @@ class Workloads:
             return trace
         return replicates.cut_window(trace, window.begin_us, window.end_us, window.keeps_times)
 
+    def unedited(self, model: TraceFragment, where: str) -> Trace:
+        """Load the trace that a fragment names."""
+        _require_one_source(model, where)
+        return self._build(self._source(model, None), "")
+
+    def edited(self, model: TraceFragment) -> Trace:
+        """Load the trace that a fragment names, and apply its edits."""
+        return self._build(self._source(model, None), _as_json(model.edit.located(self._folder)))
+
     def release(self) -> None:
         """Free the trace that was loaded last."""
         self._build.cache_clear()
@@ -131,8 +144,7 @@ class Workloads:
 
     def _resolve(self, fragment: Fragment, seed: int) -> RunWorkload:
         model = validated(TraceFragment, fragment)
-        if sum(source is not None for source in (model.path, model.name, model.generate)) != 1:
-            raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=fragment.where())
+        _require_one_source(model, fragment.where())
         edits, options = model.edit.located(self._folder), model.replicates
         with _located(fragment):
             unit = self._resampled_unit(model)
@@ -202,6 +214,9 @@ class Workloads:
 
     def _summarize(self, source: str, edits: str) -> TraceSummary:
         trace = self._build(source, edits)
+        traits = ClusterTraits.of_trace(trace)
+        if edits and is_cluster(trace):  # a draw or a cut may lack the few pods that name a profile
+            traits = replace(traits, scheduler_names=scheduler_names(trace) | self._scheduler_names(source))
         return TraceSummary(
             source,
             edits,
@@ -209,7 +224,7 @@ class Workloads:
             trace.content_hash,
             trace.manifest.replay_mode,
             int(np.count_nonzero((requests(trace)["gpu"] % MILLI_PER_GPU) > 0)),
-            ClusterTraits.of_trace(trace),
+            traits,
             trace.workloads.column("requested_runtime_us").null_count < trace.workloads.num_rows,
             trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
             trace.manifest.columns,
@@ -218,7 +233,7 @@ class Workloads:
             warnings=trace.manifest.warnings,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),
-            question_traits=question_traits(trace),
+            question_traits=study_traits(trace),
             has_recorded_nodes=trace.pods["node_id"].null_count < trace.pods.num_rows,
             origin=origin_of(trace),
         )
@@ -256,6 +271,17 @@ class Workloads:
         if options.cells:
             replicate["nodes"] = len(cluster_nodes(trace))
         return RunWorkload(summary, whole.replay, seed, replicate)
+
+
+def study_traits(trace: Trace) -> TraceTraits:
+    """Return the traits of a trace, with the version of Kubernetes that it records."""
+    version = version_of_nodes(cluster_nodes(trace)) if is_cluster(trace) else None
+    return question_traits(trace)._replace(kubernetes=version or "")
+
+
+def _require_one_source(model: TraceFragment, where: str) -> None:
+    if sum(source is not None for source in (model.path, model.name, model.generate)) != 1:
+        raise InputError("a trace has either a 'path' or a 'name', or 'generate'", where=where)
 
 
 def _with_cell(edits: TraceEdits, model: TraceFragment, seed: int) -> TraceEdits:

@@ -14,7 +14,7 @@ import numpy.typing as npt
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.errors import InputError
 from ksched.evaluation.run import inline_experiment
-from ksched.experiments.file import FILE, load_experiment
+from ksched.experiments.file import FILE
 from ksched.experiments.identity import canonical_json
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
@@ -28,6 +28,7 @@ from ksched.runs.feature import Setup
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
+from ksched.study.loading import load_experiment
 from ksched.tables import NodeView
 from ksched.tables.arrays import BoolArray
 from ksched.units import SECOND
@@ -67,7 +68,7 @@ class Episodes:
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            experiment = load_experiment(path)
+            experiment = load_experiment(path, data=None if data is None else Path(data))
             if policy is not None or not any(one.startswith("policy=") for one in chosen):
                 chosen.append(f"policy={policy or experiment.axes['policy'].names[0]}")
         else:

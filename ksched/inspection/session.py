@@ -19,7 +19,6 @@ from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.expand import merge
-from ksched.experiments.file import load_experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import make_plan
 from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
@@ -32,9 +31,10 @@ from ksched.framework.protocols import is_shipped
 from ksched.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.inspection.reopen import RecordedRun, find_run
 from ksched.inspection.specs import change_notes, one_cell, spec_of, spec_of_fragments
-from ksched.policies import ClusterTraits, complete, read_policy
+from ksched.policies import ClusterTraits, complete
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, rare_collections
+from ksched.study.chosen_policy import choose_policy
 from ksched.tables import PodView
 from ksched.units import SECOND
 
@@ -330,7 +330,7 @@ class RunSession:
             loaded = given
         elif isinstance(given, str | Path):
             traits = ClusterTraits.of_trace(self._simulation.trace).in_replay(self.spec.config["replay"])
-            loaded = complete(read_policy(given), traits, self._simulation.cluster.config.kubernetes).load()
+            loaded = complete(choose_policy(given), traits, self._simulation.cluster.config.kubernetes).load()
         else:
             loaded = load_configuration(given, kubernetes=self._simulation.cluster.config.kubernetes)
         return loaded.profile(name) or loaded.profiles[0]
@@ -417,7 +417,9 @@ def start_run(
         >>> ksched.start_run("results/example/experiment.yaml", policy="pack").step().node
         't4-0'
     """
-    loaded = load_experiment(experiment)
+    from ksched.study.loading import load_experiment  # imports pandas
+
+    loaded = load_experiment(experiment, data=None if data is None else Path(data))
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
     plan = make_plan(one_cell(loaded, chosen), data=None if data is None else Path(data), only_draws=True)

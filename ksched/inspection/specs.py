@@ -19,7 +19,7 @@ from ksched._version import __version__
 from ksched.documents import Document
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand, merge
-from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, load_experiment
+from ksched.experiments.file import FILE, SEED, Axis, AxisValue, Experiment, find_axis, find_value, read_experiment_file
 from ksched.experiments.plan import make_plan
 from ksched.experiments.reuse import is_outdated
 from ksched.experiments.store import ORIGIN
@@ -144,7 +144,7 @@ def _locate_inputs(run: RecordedRun, file: Path, data: Path | str | None) -> Run
     """Plan the run's cell from the current experiment file, to find its trace and plugins."""
     facts = run.facts
     kept = run.directory.root / FILE
-    experiment = load_experiment(kept if kept.is_file() else file)
+    experiment = read_experiment_file(kept if kept.is_file() else file)
     # A run of an earlier version of the experiment may have axis values that are gone.
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
     (cell,) = expand(one_cell(experiment, axes))

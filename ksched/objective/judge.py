@@ -15,14 +15,14 @@ from typing import Any
 
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.errors import InputError
-from ksched.evaluation.metrics import require_values
+from ksched.experiments.expand import expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
-from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.question import FEW_WAITING, choose_question, workload_of
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
@@ -37,8 +37,11 @@ from ksched.report.metrics.registry import all_metrics
 from ksched.report.page.validity import disclosures
 from ksched.runs.simulation import simulate
 from ksched.runs.source import keep_trace
+from ksched.study.fixed_defaults import default_scores, fixed_defaults_warning, traits_in, warning_of
+from ksched.study.metrics import require_values
+from ksched.study.policy_traits import with_scores
 
-BASELINE, _CANDIDATE = "baseline", "candidate"
+_CANDIDATE = "candidate"
 _MOST_PODS_TO_WARM = 5000
 
 
@@ -53,14 +56,14 @@ class Judge:
         """Finding them reads the metadata of every package, which a fork need not repeat."""
         self._workloads = Workloads(problem.folder, problem.data)
         keys = {name: value for name, value in self._keys_with("default", {}).items() if name != "metrics"}
-        plan = self._plan(self._inputs.experiment(keys, CALLER))
+        plan = self._default_plan = self._plan(self._inputs.experiment(keys, CALLER))
         for planned in plan.runs:
             if any(cell[SEED] in problem.seeds for cell in planned.cells):
                 keep_trace(planned.spec)
         # Filling the caches and importing what a run needs is a large part of a short run.
         if plan.most_pods <= _MOST_PODS_TO_WARM:
             with suppress(InputError):
-                grid = self._simulate(plan, "default")
+                grid = Grid(self._simulate(plan), {"policy": "default"})
                 Values([self._installed_metrics()["job_completion_mean"]]).add(grid)
 
     def _keys_with(self, name: str, policy: Any) -> dict[str, Any]:
@@ -89,7 +92,7 @@ class Judge:
         plan, self._values = self._plan(self._inputs.experiment(self._problem.keys, CALLER)), Values(self._metrics)
         goal = ".".join(filter(None, self._names[0]))
         require_values(plan, NamedMetrics({self._metric.name: self._metric}, (goal,)), CALLER)
-        grid = self._simulate(plan, BASELINE)
+        grid = self._measured(plan, BASELINE)
         if self._problem.has_default_metric:
             self._warn_without_waits(plan, grid)
         self._values.add(grid)
@@ -104,7 +107,8 @@ class Judge:
             )
         rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
         has_rules = any(map(has_rule_tables, _runs_of(grid)))
-        return pickle.dumps((self._values.with_metrics([]), rules, has_rules)), notes, list(self._warnings)
+        scores = traits_in(plan, expand_first_seed(plan.experiment)[0].policy).scores
+        return pickle.dumps((self._values.with_metrics([]), rules, has_rules, scores)), notes, list(self._warnings)
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -120,7 +124,30 @@ class Judge:
     def _plan(self, experiment: Experiment) -> Plan:
         return make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads, only_draws=True)
 
-    def _simulate(self, plan: Plan, label: str) -> Grid:
+    def _measured(self, plan: Plan, label: str) -> Grid:
+        """Simulate a plan's one policy, and gather the warnings about it."""
+        results = self._simulate(plan)
+        self._warnings |= dict.fromkeys(choice.reason for choice in plan.choices)
+        goal = NamedMetrics({self._metric.name: self._metric}, (self._metric.name,))
+        chosen = not self._problem.has_default_metric
+        if warning := fixed_defaults_warning(plan, lambda: results, lambda: goal, has_chosen_metric=chosen):
+            self._warnings[warning] = None
+        return Grid(results, {"policy": label})
+
+    def _measured_candidate(self, policy: Any, baseline_scores: dict[str, Any]) -> Grid:
+        experiment = self._inputs.experiment(self._keys_with(_CANDIDATE, policy), _CANDIDATE)
+        fragment = expand_first_seed(experiment)[0].policy
+        may_lack_scores = bool(baseline_scores) and "score" not in fragment.data
+        lacks_scores = may_lack_scores and traits_in(self._default_plan, fragment).lacks_scores
+        if lacks_scores and self._problem.shares_scores:
+            scored = with_scores(experiment.axes["policy"].values[0].value, baseline_scores)
+            experiment = self._inputs.experiment(self._keys_with(_CANDIDATE, scored), _CANDIDATE)
+        grid = self._measured(self._plan(experiment), _CANDIDATE)
+        if lacks_scores and experiment.defaults is None:
+            self._warnings[warning_of([default_scores(["a candidate without a score"])])] = None
+        return grid
+
+    def _simulate(self, plan: Plan) -> Results:
         runs = []
         self._warnings.clear()
         for planned in plan.runs:
@@ -136,7 +163,7 @@ class Judge:
         runs = [replace(run, experiment=studies) for run in runs]
         results = Results(Path(), plan=plan.to_json(), experiment={}, finished=runs, failed=(), planned=0, stale=0)
         self._warnings |= dict.fromkeys(disclosures(results))
-        return Grid(results, {"policy": label})
+        return results
 
     def _warn_without_waits(self, plan: Plan, grid: Grid) -> None:
         """Warn if the default metric is a time that no node score can change."""
@@ -153,9 +180,8 @@ class Judge:
         """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
         seed_generators(0)  # for what a candidate draws when it is loaded
         self._load_metrics()
-        keys = self._keys_with(_CANDIDATE, _unpack(candidate, folder))
-        grid = self._simulate(self._plan(self._inputs.experiment(keys, _CANDIDATE)), _CANDIDATE)
-        stored, self._rules, has_rules = pickle.loads(baseline)
+        stored, self._rules, has_rules, scores = pickle.loads(baseline)
+        grid = self._measured_candidate(_unpack(candidate, folder), scores)
         needs_work = has_rules or any(has_rule_tables(run) or not did_all_work(run) for run in _runs_of(grid))
         measured: Values = stored.with_metrics(self._metrics)
         measured.add(grid, per_window=[self._metric], work=needs_work)

@@ -19,23 +19,26 @@ import cloudpickle
 from pydantic import TypeAdapter, ValidationError
 
 from ksched.errors import InputError
-from ksched.evaluation.metrics import experiment_metrics, goal_of
 from ksched.evaluation.run import inline_experiment
 from ksched.experiments.dask_cluster import connect
 from ksched.experiments.executors import PROCESSES, default_jobs
-from ksched.experiments.file import SEED, with_own_replicates
+from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
 from ksched.experiments.time_limit import parse_time_limit
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
-from ksched.objective.outcome import CALLER, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
 from ksched.question import MEAN_WAIT, TraceTraits, choose_question, workload_of
 from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
+from ksched.study.facts import Purpose
+from ksched.study.metrics import experiment_metrics, goal_of
+from ksched.study.planner import Planner, run_in_scratch, to_stderr
 from ksched.traces import load_trace
 from ksched.traces.edit import edit_trace
+from ksched.traces.replicates import RECORDED_SEED
 from ksched.traces.traits import question_traits
 
 _SOURCE = "candidate.py"
@@ -56,7 +59,7 @@ class Objective:
         workload: As for :func:`ksched.evaluate`.
         nodes: Likewise.
         metric: The metric to optimize: a name, a reference, or a metric with a direction. The default is the first of
-            ``primary``; else idle capacity for a filled cluster, nodes in use for `huawei`, or mean JCT.
+            ``primary``; else idle capacity for a filled cluster, the metric of a named workload, or mean JCT.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
         limits: The worst acceptable value of some metrics, by name: a number, or "baseline" for the baseline's.
             ``{"preferences_met": 90}`` makes it an error to meet fewer than 90% of the preferences.
@@ -68,7 +71,8 @@ class Objective:
             policies of :func:`ksched.evaluate` do. That is faster, by seconds on macOS and Windows, but a candidate
             that patches a library affects later ones.
         data: The folder of public traces (default: $KSCHED_DATA).
-        **keys: As for :func:`ksched.evaluate`.
+        **keys: As for :func:`ksched.evaluate`. With ``defaults="auto"``, the metric, the baseline and a candidate's
+            value are those of ``ksched compare TRACE``.
 
     Attributes:
         direction: "minimize" or "maximize".
@@ -110,13 +114,18 @@ class Objective:
         texts, functions = _named(given)
         limits = _checked_limits(limits)
         keys = {"name": "objective", **keys}
-        experiment = inline_experiment({"baseline": baseline}, workload, nodes, (), Inputs(), keys, CALLER)
+        is_auto = keys.get("defaults") == "auto"
+        if is_auto:
+            keys |= {} if metric is None else {"primary": texts[:1]}
+            experiment = _resolved(baseline, workload, nodes, keys, functions, data, holds_out=bool(holdout))
+        else:
+            experiment = inline_experiment({BASELINE: baseline}, workload, nodes, (), Inputs(), keys, CALLER)
         written = experiment.document.data
         has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
         has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
         keys = _with_traces(written, partial(_prepared, data=data, keeps_decisions=has_own_metrics))
         if metric is None:
-            texts.insert(0, _default_metric(keys))
+            texts.insert(0, keys["primary"][0] if is_auto and keys.get("primary") else _default_metric(keys))
         experiment_metrics(experiment, functions, texts, CALLER)
         better = goal_of(experiment, texts[0], functions, CALLER).better
         for text in limits:
@@ -145,6 +154,7 @@ class Objective:
                 isolate=isolate,
                 has_default_metric=metric is None and not written.get("primary"),
                 limits=limits,
+                shares_scores=is_auto,
             )
         )
         self.notes = self._workers.notes
@@ -260,6 +270,34 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
+def _resolved(
+    baseline: Any,
+    workload: Any,
+    nodes: Any,
+    keys: dict[str, Any],
+    metrics: list[Metric],
+    data: Path | str | None,
+    *,
+    holds_out: bool,
+) -> Experiment:
+    """Choose the defaults as for a comparison. The experiment's only policy is the baseline."""
+    if "rivals" in keys:
+        raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
+    policies = None
+    if baseline is not None:
+        policies = {BASELINE: baseline}
+        keys = keys | {"baseline": BASELINE}
+    given = inline_experiment(policies, workload, nodes, (), Inputs(), keys, CALLER)
+    planner = Planner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=to_stderr)
+    planner.settle(run_in_scratch)
+    resolved = plain_keys(planner.experiment)
+    axes = dict(resolved["axes"])
+    axes["policy"] = {BASELINE: axes["policy"][resolved.pop("baseline")["policy"]]}
+    if holds_out and axes.get(SEED) == [RECORDED_SEED]:  # only replicates can be held out
+        del axes[SEED]
+    return Inputs().experiment(resolved | {"axes": axes}, CALLER)
+
+
 def _checked_limits(limits: object) -> Limits:
     try:
         return TypeAdapter(Limits).validate_python(limits or {})
@@ -307,7 +345,7 @@ def _default_metric(keys: dict[str, Any]) -> str:
             traits = question_traits(trace)
             replay["mode"] = trace.manifest.replay_mode
         replay |= given.replay.model_dump(include={"mode", "resource"}, exclude_none=True)
-    # Releases 0.7 and 0.8 agree on mean JCT for a snapshot, with node groups, and with the keys that have metrics.
+    # Only the trace and its mode choose here, so a snapshot and node groups get mean JCT too.
     if replay["mode"] == "snapshot":
         replay["mode"] = "timestamp"
     named = keys.get("primary", ())

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 CALLER = "ksched.Objective"
+BASELINE = "baseline"
 
 
 @dataclass(frozen=True)
@@ -48,6 +49,8 @@ class Problem:
     isolate: bool
     has_default_metric: bool = False
     limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
+    shares_scores: bool = False
+    """Whether a candidate without a score gets the baseline's."""
 
 
 @dataclass(frozen=True)

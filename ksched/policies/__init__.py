@@ -1,7 +1,7 @@
 """What a policy means. Every command and function that takes a policy goes through these two steps.
 
 1. :func:`read_policy` turns any spelling into a :class:`Policy`: names such as ``fcfs+best-fit``, a plugin's file, a
-   fragment or its file, a KubeSchedulerConfiguration, or one policy of an experiment. Classes and instances first
+   fragment or its file, or a KubeSchedulerConfiguration. Classes and instances first
    become files (:mod:`~ksched.policies.python_objects`), so that a worker process can read them too.
 2. :func:`complete` adds what the policy needs on a cluster with given :class:`ClusterTraits`, and says why.
 

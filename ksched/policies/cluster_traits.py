@@ -11,10 +11,11 @@ from ksched.objects import KubeObject, PodSpec
 from ksched.objects.apis.coscheduling import CoschedulingGroup
 from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
 from ksched.objects.resources import pod_limits, pod_requests
-from ksched.objects.wellknown import GANG
+from ksched.objects.wellknown import DEFAULT_SCHEDULER, GANG
 from ksched.runs.replay_options import claims_gpus
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import recorded_queues
+from ksched.traces.kubernetes.scheduler_names import scheduler_names
 from ksched.traces.load import requests
 from ksched.traces.pod_metadata import gang_count, node_limits
 from ksched.traces.trace import column
@@ -30,6 +31,7 @@ class ClusterTraits:
         one_per_node: Whether a job limits its pods per node.
         queues: The recorded objects of Kueue as JSON, if there are any.
         enforces_quotas: Whether their quotas apply.
+        scheduler_names: The schedulers that pods name; None if the pods are not known in advance.
     """
 
     shares_gpus: bool = False
@@ -37,6 +39,7 @@ class ClusterTraits:
     one_per_node: bool = False
     queues: str = ""
     enforces_quotas: bool = False
+    scheduler_names: frozenset[str] | None = None
 
     @classmethod
     def of_trace(cls, trace: Trace) -> ClusterTraits:
@@ -49,6 +52,7 @@ class ClusterTraits:
             one_per_node=bool(node_limits(trace).any()),
             queues=json.dumps(queues) if queues else "",
             enforces_quotas=bool(queues),
+            scheduler_names=scheduler_names(trace),
         )
 
     @classmethod
@@ -56,13 +60,15 @@ class ClusterTraits:
         """Return the traits of pods, workloads and pod groups."""
         shares_gpus = False
         has_gangs = False
+        names = set()
         for obj in objects:
             has_gangs |= isinstance(obj, CoschedulingGroup)
             for pod in _pods_and_templates(obj):
                 has_gangs |= pod.metadata is not None and GANG in pod.metadata.annotations
                 amounts = pod_limits(pod.spec) | pod_requests(pod.spec)  # requests default to limits
                 shares_gpus |= amounts.get(GPU_MILLI, 0) % MILLI_PER_GPU > 0
-        return cls(shares_gpus, has_gangs)
+                names.add(pod.spec.scheduler_name or DEFAULT_SCHEDULER)
+        return cls(shares_gpus, has_gangs, scheduler_names=frozenset(names))
 
     def in_replay(self, replay: Mapping[str, Any]) -> ClusterTraits:
         """Return what is left of a trace's traits under resolved replay options."""

@@ -16,6 +16,7 @@ from ksched.framework import SchedulerConfiguration
 from ksched.framework.configure import registry
 from ksched.policies.cluster_traits import ClusterTraits
 from ksched.policies.expansion import scheduler_source
+from ksched.policies.named_profiles import Route, routed
 from ksched.policies.names import Addition, companions_of, names_oracle
 from ksched.policies.reading import Policy
 from ksched.policies.recorded_queues import KUEUE, names_under, under_recorded_queues
@@ -38,6 +39,8 @@ class CompletedPolicy(NamedTuple):
     source: SchedulerSource
     additions: tuple[Addition, ...]
     is_oracle: bool = False
+    routes: tuple[Route, ...] = ()
+    """The pods that each profile with its own name places."""
 
     def load(self) -> SchedulerConfiguration:
         """Return the checked configuration."""
@@ -54,6 +57,9 @@ def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = No
         hint = "name its configuration instead"
         raise InputError("this policy is an external scheduler", where=policy.where, hint=hint)
     written = as_written(policy, kubernetes)
+    routes: tuple[Route, ...] = ()
+    if cluster.scheduler_names is not None:
+        written, routes = routed(written, cluster.scheduler_names)
     source = written
     if cluster.shares_gpus and not policy.is_explicit:
         source = _with_gpu_devices(source)
@@ -71,7 +77,7 @@ def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = No
         for name in set(_enabled(after)).difference(_enabled(before))
     }
     additions += [Addition(_short(name), reason) for name, reason in _REASONS.items() if name in added]
-    return CompletedPolicy(source, tuple(additions), policy.fragment.oracle or names_oracle(policy.names))
+    return CompletedPolicy(source, tuple(additions), policy.fragment.oracle or names_oracle(policy.names), routes)
 
 
 def as_written(policy: Policy, kubernetes: str | None = None) -> SchedulerSource:

@@ -18,7 +18,7 @@ from ksched.errors import InputError
 from ksched.framework.configure import registry
 from ksched.framework.configure.plugin_sources import imported_files
 from ksched.framework.configure.private_copy import is_isolating, originals, own_copy
-from ksched.policies.names import fragment_of_names
+from ksched.policies.names import DEFAULT, fragment_of_names
 from ksched.policies.reading import names_of
 
 if TYPE_CHECKING:
@@ -179,7 +179,9 @@ def _fragment_of(names: Sequence[str]) -> dict[str, Any]:
     """Look up plugins without entering the modules of their files among the caller's."""
     has_files = any(".py" in name for name in names)
     with own_copy(is_one_policy=False) if has_files else nullcontext():
-        return fragment_of_names(names)
+        fragment = fragment_of_names(names)
+    # A policy that asks for the default scores is not one that lacks scores.
+    return {"profile": DEFAULT, **fragment} if DEFAULT in names and fragment else fragment
 
 
 def _import_named(policy: Any) -> None:

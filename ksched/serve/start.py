@@ -22,10 +22,10 @@ from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
 from ksched.objects.manifests import check_replicas
 from ksched.objects.unsimulated import UNSIMULATED
-from ksched.policies import read_policy
 from ksched.runs.builder import build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.simulation import Simulation
+from ksched.study.chosen_policy import choose_policy
 from ksched.tables.factories import make_node
 
 # Machines that a client switches off and on: ``kubectl annotate node n1 ksched.dev/machine=off``.
@@ -127,7 +127,7 @@ def api_server_alone(epoch: str | None = None) -> Cluster:
 
 def from_trace(trace: str, profile: Path | str | None, data: Path | None) -> Simulation:
     """Build a simulation that replays a trace at its recorded times, starting now."""
-    policy = read_policy(profile)
+    policy = choose_policy(profile)
     fragments = {
         "trace": {"path": str(Path(trace).absolute())} if Path(trace).is_dir() else {"name": trace},
         "policy": policy.fragment.model_dump(exclude_unset=True),

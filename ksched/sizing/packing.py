@@ -92,7 +92,7 @@ class Packing:
             framework.expect(cluster.expected)
             order = framework.order  # as in kube-scheduler, profiles share the position of the search
             self._frameworks[profile.scheduler_name] = framework
-        self._default = self._frameworks.get(DEFAULT_SCHEDULER) or self._frameworks[profiles[0].scheduler_name]
+        self._default = self._frameworks[DEFAULT_SCHEDULER]
         self._replicas = {replica.pod.uid: replica for replica in replicas}
         self._reserved: dict[str, Cycle] = {}
         claims = [(replica.pod, replica.claims) for replica in replicas if replica.claims]

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -24,7 +23,6 @@ from ksched.cluster.controllers.storage.resourceclaim import ResourceClaimContro
 from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.objects import Job, Node, Pod
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.restored import RestoredCluster
 from ksched.sim.kernel import MINUTE, SECOND
 from ksched.sizing.cluster import Replica, SizedCluster
@@ -65,14 +63,6 @@ class _CompletingClient(Client):
         super().create(obj, then)
 
 
-def _with_default_name(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
-    """Let the first profile take the pods of the default scheduler if no other does, as in the search."""
-    profiles = configuration.profiles
-    if any(profile.scheduler_name == DEFAULT_SCHEDULER for profile in profiles):
-        return configuration
-    return replace(configuration, profiles=(*profiles, replace(profiles[0], scheduler_name=DEFAULT_SCHEDULER)))
-
-
 class Rehearsal:
     """One drain of all nodes of a ``cluster`` but the ``kept`` ones. The pods of ``waves`` move first."""
 
@@ -102,7 +92,7 @@ class Rehearsal:
         self._last_change = 0
 
         new_client = partial(_CompletingClient, self._complete)
-        restored = RestoredCluster(_with_default_name(configuration), seed, tie_break=tie_break, new_client=new_client)
+        restored = RestoredCluster(configuration, seed, tie_break=tie_break, new_client=new_client)
         self._model = restored.cluster
         self._context = restored.context
         self._model.scheduler.omit_explanations()

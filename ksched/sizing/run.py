@@ -12,11 +12,10 @@ import ksched
 from ksched.common import limits
 from ksched.common.files import scratch_folder
 from ksched.errors import InputError
-from ksched.evaluation.metrics import experiment_metrics
 from ksched.evaluation.run import check_jobs, inline_experiment
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
 from ksched.experiments.expand import merge
-from ksched.experiments.file import SEED, Experiment, load_experiment, plain_keys, rewritten
+from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
@@ -28,6 +27,8 @@ from ksched.sizing.result import Answer, Capacity
 from ksched.sizing.search import Probe, Scale, boundary, check_around
 from ksched.sizing.snapshots import ALL_PLACED, size_pools, why_not_pools
 from ksched.sizing.targets import Point, Target, measure
+from ksched.study.loading import given_experiment, is_experiment_file, load_experiment
+from ksched.study.metrics import experiment_metrics
 from ksched.traces import Trace
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
 from ksched.traces.edit.scaling import NodeCounts
@@ -116,7 +117,8 @@ def capacity(
     if workload is None and isinstance(policies, str | Path) and "trace" not in keys:
         if keys or nodes is not None:
             raise InputError(f"set {next(iter(keys), 'nodes')} in the experiment file", where=str(policies))
-        experiment = load_experiment(policies)
+        path = Path(policies)
+        experiment = given_experiment(path) if is_experiment_file(path) else load_experiment(path)
     else:
         keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
@@ -198,6 +200,7 @@ class _Study:
         if progress:
             show_import_notes(plan)
         self.notes = [note for one in plan.imports.values() for note in one.notes]
+        self.notes += [choice.reason for choice in plan.choices]
         self._trace: dict[str, Any] = dict(experiment.axes["trace"].values[0].value)
         is_replicated = "replicates" in self._trace or SEED in written or SEED in written.get("axes", ())
         if (self._trace.get("replicates") or {}).get("cells") and vary == "nodes":

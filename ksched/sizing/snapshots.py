@@ -127,6 +127,7 @@ def size_pools(
     present = {name: cluster.pool_of[name] for name in cluster.present}
     evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
     warnings = (
+        *(choice.reason for choice in plan.choices),
         *dict.fromkeys(of_plugins),
         *remarks(trace, "snapshot"),
         *_warnings(cluster, survive),

@@ -22,12 +22,13 @@ from ksched.framework.plugin_watch import PluginWatch
 from ksched.objects import KubeObject, read_manifests
 from ksched.objects.kinds import KINDS
 from ksched.objects.node_labels import registered
-from ksched.policies import ANY_CLUSTER, complete, read_policy
+from ksched.policies import ANY_CLUSTER, complete
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.feature import Setup
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
+from ksched.study.chosen_policy import choose_policy
 from ksched.tables.factories import make_node
 
 Manifests = str | os.PathLike[str] | KubeObject | Iterable[KubeObject]
@@ -191,7 +192,7 @@ def _configuration(
     if isinstance(profile, SchedulerConfiguration):
         loaded = profile
     elif isinstance(profile, str | Path):
-        loaded = complete(read_policy(profile), ANY_CLUSTER, kubernetes).load()
+        loaded = complete(choose_policy(profile), ANY_CLUSTER, kubernetes).load()
     else:
         loaded = load_configuration({} if profile is None else profile, kubernetes=kubernetes)
     first, *others = loaded.profiles

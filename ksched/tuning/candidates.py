@@ -89,6 +89,8 @@ def with_candidates(
     data["axes"] = {"policy": policies} | axes if training else axes
     if experiment.focus and not training:
         data["focus"] = [name for name in policies if (policy if name in candidates else name) in experiment.focus]
+    if training:
+        data.pop("placed_again", None)
     # The report answers whether the search reached its goal, unless the file asks for something else.
     data.setdefault("primary", [*tune.goal, "scheduled_pods"])
     return rewritten(experiment, data, "with values for its arguments")

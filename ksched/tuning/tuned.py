@@ -6,15 +6,14 @@ import json
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.common.encoding import printable
 from ksched.errors import InputError
-from ksched.evaluation.metrics import experiment_metrics, goal_of, require_values
 from ksched.experiments.executors import PROCESSES, Executor, default_jobs, make_executor
-from ksched.experiments.file import SEED, Experiment, load_experiment
+from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan, PlannedRun, make_plan
 from ksched.experiments.runner import run_all
 from ksched.experiments.store import update_dataset
@@ -36,6 +35,10 @@ from ksched.report.page.record_check import record_sentences
 from ksched.result_directory.layout import CELL, SEPARATE_PERIOD
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
+from ksched.study.facts import Message, Purpose
+from ksched.study.loading import given_experiment
+from ksched.study.metrics import experiment_metrics, goal_of, require_values
+from ksched.study.planner import Planner, run_in_scratch
 from ksched.traces.replicates import build_trace
 from ksched.tuning.candidates import check_train, searched_policy, with_candidates
 from ksched.tuning.overlap import arriving_jobs, share_jobs
@@ -149,7 +152,7 @@ def tune(
         >>> ksched.tune("tuned.yaml", jobs=1).trials["trial"].tolist()
         ['trial-000', 'trial-001']
     """
-    return _Tuning(load_experiment(experiment), output, trials, data, jobs, executor).run(progress)
+    return _Tuning(given_experiment(Path(experiment)), output, trials, data, jobs, executor).run(progress)
 
 
 class _Tuning:
@@ -168,7 +171,6 @@ class _Tuning:
                 where=experiment.document.where(),
                 hint=_TUNE,
             )
-        self.experiment = experiment
         self.keys: TuneKeys = experiment.tune
         self.number = trials or self.keys.trials
         self.output = Path(output) if output is not None else default_output(experiment.name)
@@ -181,10 +183,14 @@ class _Tuning:
         self.time_limit_s = None if limit is None else parse_time_limit(limit, where)
         if limit is not None and executor != PROCESSES:
             raise InputError("Dask workers cannot enforce a time limit", where=where, hint="use ksched.Objective")
-        self.policy = searched_policy(experiment)
         check_train(experiment)
         self.metrics, self.goals = _goals(experiment, self.keys)
         self.limits = _limits(experiment, self.keys)
+        self._messages: list[Message] = []
+        self._planner = Planner(experiment, data=data, notify=self._messages.append)
+        self.policy = searched_policy(self._planner.experiment)
+        self._planner.settle(partial(run_in_scratch, jobs=jobs))
+        self.experiment = self._planner.experiment
         self.remarks = self._check()
 
     def _check(self) -> tuple[str, ...]:
@@ -267,6 +273,8 @@ class _Tuning:
         tuned_runs = [run.spec.run_id for run in seen if all(cell["policy"] in names for cell in run.cells)]
         plan = replace(plan, tuned_runs=tuple(tuned_runs))
         sweep = run_plan(plan, self.output, jobs=self.jobs, executor=self.executor, progress=False)
+        self._planner.finish(sweep)
+        self.remarks += tuple(message.text for message in self._messages)
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
 
@@ -288,6 +296,9 @@ class _Tuning:
 
     def _training_plan(self, candidates: Mapping[str, dict[str, Any]], *, many: bool = False) -> Plan:
         training = with_candidates(self.experiment, self.policy, candidates, training=True)
+        if self._planner.study is not None:  # the training traces get their defaults too
+            unresolved = replace(training, defaults="auto")
+            training = Planner(unresolved, data=self.data, purpose=Purpose.SEARCH).experiment
         return make_plan(training, data=self.data, many=many, only_draws=True)
 
     def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:

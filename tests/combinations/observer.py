@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from unittest.mock import patch
 
 from ksched.cluster.scheduler.scheduler import Scheduler
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.objects import allocatable_amounts, pod_requests
 from ksched.objects.gpu import device_indices, gpu_request

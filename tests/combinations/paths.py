@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pyarrow as pa
 
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import simulate

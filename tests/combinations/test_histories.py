@@ -6,7 +6,7 @@ from random import Random
 import pytest
 import yaml
 
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.e2e.recordings import Recording
 

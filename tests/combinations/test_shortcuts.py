@@ -10,7 +10,7 @@ import pytest
 from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.cluster.scheduler.shortages import Shortages
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.framework import SchedulingQueue
 from ksched.framework.decide.totals import StateTotals

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import simulate
 

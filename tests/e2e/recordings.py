@@ -19,11 +19,13 @@ class Recording:
     def add(self, change, hour, manifest):
         self.lines.append((hour, json.dumps({"type": change, "time": ZERO + round(hour * 3600), "object": manifest})))
 
-    def node(self, name, cpu=8, gib=None, *, begin=-100, end=None, taints=(), **labels):
+    def node(self, name, cpu=8, gib=None, *, begin=-100, end=None, taints=(), version=None, **labels):
         labels = {"kubernetes.io/hostname": name} | labels
         metadata = {"name": name, "uid": name, "creationTimestamp": stamp(begin), "labels": labels}
         size = {"cpu": str(cpu), "memory": f"{gib or 4 * cpu}Gi", "pods": "110"}
         node = {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": {"allocatable": size}}
+        if version:
+            node["status"]["nodeInfo"] = {"kubeletVersion": version}
         if taints:
             node["spec"] = {"taints": list(taints)}
         self.add("ADDED" if begin > 0 else "LISTED", max(begin, 0), node)

@@ -10,8 +10,8 @@ import pytest
 
 import ksched
 from ksched.experiments import load_experiment, make_plan
-from ksched.experiments.of_trace import TraceStudy
 from ksched.runs.source import trace_of
+from ksched.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
 
 ORDER = """
@@ -166,13 +166,13 @@ def test_a_long_trace_is_replayed_once_for_each_policy(cli):
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(jobs.id % 2)"))
     finding, progress = compare(cli, *words)
     assert "Not significant" in finding
-    assert "1 runs done" in progress and "draws" not in progress
+    assert "1 run done" in progress and "draws" not in progress
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("gap", "count", "reason"), [(70, 50, "too short"), (90, 200, "too congested")])
 def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap, count, reason):
-    monkeypatch.setattr("ksched.experiments.of_trace._DRAWS", 2)
+    monkeypatch.setattr("ksched.study.defaults.DRAWS", 2)
     write_jobs("other", gap, count=count)
     finding, progress = compare(cli, "other", "--policy", "mine.py", "--rival", "default")
     assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding

@@ -135,7 +135,7 @@ def test_a_bad_plugin_fails_its_runs_with_one_message(case: str, folder: Path, k
     assert "1 of 2 runs failed; the first (policy=bad seed=1" in text
     assert message in text
     assert "Traceback" not in text
-    assert "1 runs done" in text, "the other policy's run is whole"
+    assert "1 run done" in text, "the other policy's run is whole"
     (failed,) = (folder / "out" / "runs").glob("*.failed")
     assert "Traceback" in (failed / "traceback.txt").read_text()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 from ksched.traces import write_trace
 from ksched.traces.generate import generate
 from ksched.traces.generator_config import GeneratorConfig

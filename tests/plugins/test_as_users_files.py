@@ -17,7 +17,7 @@ from gallery import THE_SCHEDULER, folder_of, usage
 from write_reference import shipped_plugins
 
 import ksched
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import STRATEGIES

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.objects import Pod, PodSchedulingGroup, WorkloadReference
 from ksched.objects.apis.pod_groups import gang_of, workload_of

@@ -116,7 +116,7 @@ def question_of(results: Results, metrics: NamedMetrics, waiting_share: float = 
     traits = TraceTraits(**results.plan.get("traits", earlier))
     configs = [{**run.config, "replay": {**run.config.get("replay", {}), "mode": _mode(run)}} for run in runs]
     workload = workload_of(traits, configs, results.experiment, waiting_share)
-    return choose_question(metrics.names, workload, metrics.known)
+    return choose_question(metrics.names, workload, metrics.known, results.plan.get("asks", ()))
 
 
 def _mode(run: Run) -> str:

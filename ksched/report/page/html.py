@@ -118,6 +118,7 @@ def render(
         unpaired=comparison.unpaired,
         failed=comparison.results.failed,
         runs=[[run.run_id, *map("=".join, run.axes.items())] for run in comparison.results.finished],
+        choices=comparison.results.plan.get("choices", ()),
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
         themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),

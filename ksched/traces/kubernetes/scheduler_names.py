@@ -18,6 +18,15 @@ from ksched.traces.schema import TEMPLATES
 from ksched.traces.trace import Trace, per_trace, with_column
 
 
+def scheduler_names(trace: Trace) -> frozenset[str]:
+    """Return the schedulers that a trace's pods name, besides the default one."""
+    names = set(named_schedulers(trace).values()) if is_cluster(trace) else set()
+    if (templates := trace.tables().get("templates")) is not None:
+        specs = (json.loads(text) for text in templates["spec"].to_pylist() if "schedulerName" in text)
+        names.update(spec.get("schedulerName") or DEFAULT_SCHEDULER for spec in specs)
+    return frozenset(names - {DEFAULT_SCHEDULER})
+
+
 def with_profiles(trace: Trace, profiles: Iterable[str]) -> Trace:
     """Move these scheduler names from the pods' metadata to their specs. Return ``trace`` itself if no pod has one."""
     names = frozenset(profiles) - {DEFAULT_SCHEDULER}

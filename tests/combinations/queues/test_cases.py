@@ -2,7 +2,7 @@
 
 import pytest
 
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.combinations.paths import run
 from tests.combinations.scenario import US, Job, Node, Scenario

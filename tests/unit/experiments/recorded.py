@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 
 from .small import GIB, S, experiment_file, make_trace
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.run_spec import RunOutput
 from ksched.runs.simulation import simulate

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
+from ksched.experiments import load_experiment
 from ksched.experiments.executors import Processes
-from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.experiments.runner import Watcher, run_all
 from ksched.experiments.store import ResultStore

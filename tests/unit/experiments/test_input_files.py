@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import simulate
 

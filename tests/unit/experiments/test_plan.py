@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
+from ksched.experiments import load_experiment
 from ksched.experiments import plan as planning
-from ksched.experiments.file import load_experiment
 from ksched.experiments.plan import Plan, make_plan
 from tests.unit.messages import pattern
 

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 from ksched.inspection.reopen import equals, find_run
 from tests.unit.experiments.small import S, experiment_file, make_trace
 

@@ -9,7 +9,7 @@ import pytest
 
 import ksched
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.inspection import divergence
 from ksched.inspection.recorded_choices import recall

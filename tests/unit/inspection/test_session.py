@@ -9,7 +9,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 from ksched.inspection.explain import explain_run
 from ksched.inspection.reopen import find_run
 from ksched.inspection.session import RunSession, open_run, start_run, start_trace

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 from ksched.inspection.timing import per_plugin, timing
 from tests.unit.experiments.small import S, experiment_file, make_trace
 

@@ -7,18 +7,18 @@ import sys
 from pathlib import Path
 
 import pytest
-import yaml
 from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
+from ksched.experiments import load_experiment
 from ksched.experiments.inline import Inputs
-from ksched.experiments.of_trace import TraceStudy, experiment_of_trace
 from ksched.framework.kubernetes.version import known_versions
 from ksched.policies import PolicyFragment
 from ksched.policies.expansion import scheduler_source
 from ksched.policies.names import split_names
+from ksched.study.flags import TraceStudy
 from ksched.traces import from_jobs, write_trace
 from tests.policies import configuration_of
 
@@ -140,7 +140,7 @@ def test_a_policy_of_an_experiment_is_selected_by_name_and_axis(tmp_path):
 @pytest.mark.parametrize("limit", [{}, {"time_limit": 200}])
 def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
     write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
-    policies = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])["axes"]["policy"]
+    policies = load_experiment(tmp_path / "jobs", study=TraceStudy(draws=2)).document.data["axes"]["policy"]
     assert len(policies) == 6
     for name, keys in policies.items():
         assert effective(Inputs().policy(name)) == effective(keys), name
@@ -156,7 +156,7 @@ def test_the_names_that_compare_prints_are_its_policies(tmp_path, limit):
 )
 def test_compare_adds_the_queue_policies_for_the_estimates_of_a_trace(tmp_path, limit, estimates, backfill, shortest):
     write_trace(from_jobs([job | limit for job in JOBS], NODES), tmp_path / "jobs")
-    experiment = yaml.safe_load(experiment_of_trace(tmp_path / "jobs", TraceStudy(draws=2))[0])
+    experiment = load_experiment(tmp_path / "jobs", study=TraceStudy(draws=2)).document.data
     assert experiment["trace"]["replay"] == {"estimates": estimates}
     assert list(experiment["axes"]["policy"].items())[3:] == [
         ("fcfs", {"plugins": ["Fifo"], "args": {"Fifo": {"headOfLine": True}}}),

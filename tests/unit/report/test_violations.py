@@ -10,9 +10,9 @@ import pytest
 import ksched
 from ksched.benchmark.measurements import DEFAULT, Measurements
 from ksched.errors import InputError
-from ksched.experiments.of_trace import TraceStudy
 from ksched.report.analysis.rules import Rules, Violation
 from ksched.report.analysis.work import Work, gaps_to_others, shortfall
+from ksched.study.flags import TraceStudy
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
 from tests.clusters.test_recorded_queues import FLAVOR, LOCAL, history, queue, quota

@@ -10,7 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ksched.cluster.apiserver import storage
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.recording import decision_log
 from ksched.runs.simulation import Simulation, simulate

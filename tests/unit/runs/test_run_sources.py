@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import ksched
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.framework.configure.plugin_sources import read_source, run_sources, source_digest
 from tests.unit.experiments.small import experiment_file, make_trace

@@ -9,7 +9,7 @@ import pytest
 
 from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs import drivers as modes
 from ksched.runs.run_spec import RunOutput

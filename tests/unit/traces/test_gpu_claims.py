@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.objects.apis.devices import ResourceClaim
 from ksched.runs.simulation import Simulation

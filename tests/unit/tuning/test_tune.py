@@ -13,11 +13,12 @@ pytest.importorskip("optuna", reason="needs the extra tune")
 
 import ksched
 from ksched.errors import InputError
+from ksched.experiments import load_experiment
 from ksched.experiments.expand import expand
-from ksched.experiments.file import load_experiment, plain_keys, rewritten
+from ksched.experiments.file import plain_keys, rewritten
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.policies import read_policy
 from ksched.report import all_metrics
+from ksched.study.chosen_policy import choose_policy
 from ksched.traces import write_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.tuning.candidates import with_candidates
@@ -230,8 +231,8 @@ def test_steps_are_exact_decimals(space, allowed):
 def test_a_policy_of_a_tuning_file_warns_of_its_starting_values(folder):
     path = written(folder)
     with pytest.warns(UserWarning, match=r"tuned\.yaml:\d+: .* starting values of pack, kind, not tuned"):
-        assert read_policy(path, "mix").fragment.score["BestFit"] == 0
-    assert not read_policy(path, "default").fragment.score
+        assert choose_policy(path, "mix").fragment.score["BestFit"] == 0
+    assert not choose_policy(path, "default").fragment.score
 
 
 @pytest.mark.slow
@@ -241,4 +242,4 @@ def test_a_search_on_a_marked_copy_is_warned_of_and_its_results_have_the_tuned_v
     path = written(folder, train={"trace": {"copy": {"path": str(tmp_path / "copy")}}}, trials=1)
     tuned = ksched.tune(path, tmp_path / "out", jobs=1)
     assert any("the same trace is used" in remark for remark in tuned.remarks)
-    assert read_policy(tmp_path / "out", "mix").fragment.score["BestFit"] == tuned.best[0]["pack"]
+    assert choose_policy(tmp_path / "out", "mix").fragment.score["BestFit"] == tuned.best[0]["pack"]

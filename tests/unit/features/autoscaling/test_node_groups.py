@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.unit.experiments.small import S, columns, make_trace, run_one
 from tests.unit.messages import Mentions, pattern

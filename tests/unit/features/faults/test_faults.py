@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.runs.simulation import simulate
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one

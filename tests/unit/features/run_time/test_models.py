@@ -7,7 +7,7 @@ import yaml
 
 from ksched.cluster.kubelet.execution.work import Machine, RunningPod
 from ksched.errors import InputError
-from ksched.experiments.file import load_experiment
+from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.features.run_time.feature import run_time_model
 from ksched.features.run_time.models import divided

@@ -88,7 +88,7 @@ def test_by_the_clock_it_is_measured_with_every_sample(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_without_being_asked_for_it_is_not_recorded_and_it_is_part_of_a_runs_identity(tmp_path: Path) -> None:
-    from ksched.experiments.file import load_experiment
+    from ksched.experiments import load_experiment
     from ksched.experiments.plan import make_plan
 
     make_trace(tmp_path, [{}], [GPU_NODE])

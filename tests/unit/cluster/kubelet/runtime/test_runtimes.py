@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ksched.errors import InputError
-from ksched.experiments.sweep import run_experiment
+from ksched.experiments import run_experiment
 from tests.unit.cluster.kubelet.stories import Story
 from tests.unit.experiments.small import experiment_file, make_trace
 

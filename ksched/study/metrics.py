@@ -9,7 +9,6 @@ from functools import partial
 from ksched.errors import InputError
 from ksched.experiments.file import Experiment
 from ksched.experiments.plan import Plan
-from ksched.experiments.rivals import preference_scores
 from ksched.objects import allocatable_amounts, node_devices
 from ksched.objects.resources import EPHEMERAL_STORAGE
 from ksched.report.analysis.primary import NamedMetrics, resolve_metrics
@@ -17,6 +16,7 @@ from ksched.report.metrics.needs import Content, Need, Setting, needs_of_part
 from ksched.report.metrics.registry import Function, Metric, is_shipped
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.source import trace_of
+from ksched.study.policy_traits import preference_scores
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.nodes import cluster_nodes, later_nodes

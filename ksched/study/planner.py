@@ -1,0 +1,208 @@
+"""Turn an experiment into the plan that runs: resolve its defaults, and measure the facts that they depend on.
+
+Resolving needs the metrics, and so pandas. It is imported late, since a run with fixed defaults does without.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ksched.common.files import scratch_folder
+from ksched.common.nouns import count
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
+from ksched.experiments.plan import Plan, check_size, make_plan
+from ksched.experiments.reuse import current_state, is_outdated
+from ksched.experiments.store import ResultStore
+from ksched.experiments.sweep import Sweep, run_plan, with_earlier_runs
+from ksched.experiments.workloads import Workloads
+from ksched.question import WAITS
+from ksched.result_directory.layout import ResultDirectory
+from ksched.study.facts import Fact, Message, Purpose
+from ksched.study.fixed_defaults import fixed_defaults_warning
+from ksched.traces.replicates import RECORDED_SEED
+
+if TYPE_CHECKING:
+    from ksched.report.analysis.primary import NamedMetrics
+    from ksched.report.data.results import Results
+    from ksched.report.metrics.registry import Function, Metric
+    from ksched.study.defaults import Study
+
+
+def to_stderr(text: Message | str) -> None:
+    """Print a line of a study's messages."""
+    sys.stderr.write(f"{text}\n")
+
+
+class _NotStored(Exception):
+    """A first replay has not been made yet."""
+
+
+class Planner:
+    """Plans one experiment. Without ``defaults: auto``, there is nothing to resolve or to settle.
+
+    Args:
+        given: The experiment as the user wrote it.
+        data: The folder of public traces.
+        purpose: What the caller does with the runs.
+        metrics: Metrics that the experiment does not list.
+        many: Whether to allow more runs than the usual limit.
+        notify: Gets each message once; None for no messages.
+
+    Attributes:
+        study: The resolved study, given the facts so far; None without ``defaults: auto``.
+        run_ids: The runs that its first replays have made.
+    """
+
+    def __init__(
+        self,
+        given: Experiment,
+        *,
+        data: Path | str | None = None,
+        purpose: Purpose = Purpose.VERDICT,
+        metrics: Iterable[Metric | Function] = (),
+        many: bool = True,
+        notify: Callable[[Message], None] | None = None,
+    ) -> None:
+        check_size(given, many)
+        self._given = given
+        self._data = None if data is None else Path(data)
+        self._metrics = tuple(metrics)
+        self._notify = notify
+        self._notified: set[Message] = set()
+        self._workloads = Workloads(given.folder, self._data)
+        self._plans: dict[tuple[str, ...], Plan] = {}
+        self._facts: dict[Fact, Any] = {}
+        self.run_ids: list[str] = []
+        self.study: Study | None = None
+        if given.defaults == "auto":
+            from ksched.study.request import Request
+
+            self._request = Request(given, self._workloads, purpose, self._metrics)
+            self._resolve()
+
+    @property
+    def experiment(self) -> Experiment:
+        """The experiment with all its keys."""
+        return self._given if self.study is None else self.study.experiment
+
+    @property
+    def open_facts(self) -> tuple[Fact, ...]:
+        """The facts that are still assumed."""
+        return () if self.study is None else self.study.open_facts
+
+    def plan(self, only: Iterable[str] = ()) -> Plan:
+        """Plan the experiment, and select some runs as :func:`make_plan` does."""
+        plan = self._plan(self.experiment, tuple(only))
+        self._send(Message(choice.reason) for choice in plan.choices)
+        return plan
+
+    def settle(self, run: Callable[[Plan], Sweep]) -> None:
+        """Make the first replays with ``run``, until no choice rests on an assumption."""
+        while self.study is not None and self.study.open_facts:
+            from ksched.study.first_replays import FirstReplays
+
+            fact = self.study.open_facts[0]
+            replays = FirstReplays(self.study, self._request.metrics.known, self._plan, self._counting(run))
+            self._facts[fact] = replays.measure(fact)
+            self._resolve()
+
+    def recall(self, directory: Path) -> None:
+        """Settle as far as the finished runs of a result directory allow. Nothing is simulated, or written there."""
+        stored = ResultDirectory(directory)
+
+        def reopen(plan: Plan) -> Sweep:
+            if any(current_state(spec, stored) != "done" for spec in plan.selected):
+                raise _NotStored
+            return run_in_scratch(plan, cache=stored.run_folder(plan.selected[0].run_id).parent)
+
+        with suppress(_NotStored):
+            self.settle(reopen)
+
+    def preview(self, run: Callable[[Plan], Sweep]) -> None:
+        """Replay the trace itself under every policy, and send its values before the runs that only test them."""
+        if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
+            return
+        from ksched.report.page.numbers import shared_scale
+        from ksched.study.first_replays import first_replays, mean_by_policy
+
+        plan = self.plan()
+        first_seed, *other_seeds = plan.experiment.axis_values[SEED]
+        if first_seed != str(RECORDED_SEED) or not other_seeds:
+            return
+        name, _, part = self.study.question.metrics[0].partition(".")
+        metric = self._request.metrics.known[name]
+        made_before = len(self.run_ids)
+        replays = first_replays(plan, self._counting(run), {})
+        if len(self.run_ids) == made_before or len(replays) > len(plan.experiment.axis_values["policy"]):
+            return
+        values = mean_by_policy(replays, metric, part)
+        if not all(map(math.isnan, values.values())):
+            scale = shared_scale(metric.unit_of(part), values.values())
+            figures = ", ".join(f"{policy} {scale.value(value)}" for policy, value in values.items())
+            kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
+            self._send([Message(f"{metric.noun(part)}: {figures}; testing that over {count(len(other_seeds), kind)}")])
+
+    def finish(self, sweep: Sweep) -> Sweep:
+        """Count the first replays among the runs of the last sweep, and warn if fixed defaults changed its answer."""
+
+        def metrics() -> NamedMetrics:
+            from ksched.study.metrics import experiment_metrics
+
+            return experiment_metrics(sweep.plan.experiment, self._metrics)
+
+        if self._notify is not None and not sweep.result.failed:
+            warning = fixed_defaults_warning(sweep.plan, lambda: sweep.results, metrics)
+            self._send([Message(warning, is_warning=True)] if warning else [])
+        return with_earlier_runs(sweep, self.run_ids)
+
+    def _counting(self, run: Callable[[Plan], Sweep]) -> Callable[[Plan], Results]:
+        """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails."""
+
+        def run_and_open(plan: Plan) -> Results:
+            sweep = run(plan)
+            sweep.raise_failures()
+            self.run_ids += sweep.result.done
+            return sweep.results
+
+        return run_and_open
+
+    def _resolve(self) -> None:
+        from ksched.study.defaults import resolve
+
+        self.study = resolve(self._request, self._facts)
+        self._send(self.study.messages)
+
+    def _plan(self, experiment: Experiment, only: tuple[str, ...] = ()) -> Plan:
+        key = (experiment.document.text, str(experiment.asks), *only)
+        if key not in self._plans:
+            self._plans[key] = make_plan(experiment, only=only, data=self._data, many=True, workloads=self._workloads)
+            self._workloads.release()
+        return self._plans[key]
+
+    def _send(self, messages: Iterable[Message]) -> None:
+        for message in messages:
+            if self._notify is not None and message not in self._notified:
+                self._notified.add(message)
+                self._notify(message)
+
+
+def run_in_scratch(plan: Plan, **options: Any) -> Sweep:
+    """Run a plan in a directory that lasts until Python exits, with the ``options`` of :func:`run_plan`."""
+    options = {"jobs": 1, "progress": False, "cache": scratch_folder() / "runs", **options}
+    return run_plan(plan, _scratch_directory(plan), find_divergences=False, **options)
+
+
+def _scratch_directory(plan: Plan) -> Path:
+    """Choose a directory in which the plan replaces no run that an earlier result reads."""
+    name = plan.experiment.document.text + canonical_json(plan.to_json())
+    while True:
+        name = sha256(name)[:ID_LENGTH]
+        store = ResultStore(scratch_folder() / name)
+        if not any(is_outdated(spec, store.facts(spec.run_id)) for spec in plan.selected):
+            return store.root

@@ -1,0 +1,151 @@
+"""What a policy decides, and how one policy gets the scores of another."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from ksched.documents import validated
+from ksched.experiments.expand import Fragment, merge
+from ksched.framework import default_configuration
+from ksched.framework.configure import registry
+from ksched.framework.configure.private_copy import own_copy
+from ksched.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
+from ksched.policies.names import DEFAULT, expand_profile_name, plugins_of
+from ksched.runs.recording.preferences import Preferences, soft_taints
+from ksched.runs.source import expected_pods
+from ksched.traces.nodes import cluster_nodes, later_nodes
+from ksched.traces.trace import Trace, per_trace
+
+_ORDERING_POINTS = {"jobs", "preEnqueue", "queueSort"}
+_CHOOSING_POINTS = {"place", "score", "placementGenerate", "placementScore"}
+
+
+class PolicyTraits(NamedTuple):
+    """What the defaults of a study have to know of a policy.
+
+    Attributes:
+        points: The extension points at which it differs from the default profile.
+        names: The names by which it was given, if any.
+        keys: Its keys, with those names expanded.
+        scores: The keys that give its scores to another policy; none for the default scores.
+        lacks_scores: Whether it adds plugins, and has the default scores without having asked for them.
+    """
+
+    points: frozenset[str]
+    names: tuple[str, ...]
+    keys: dict[str, Any]
+    scores: dict[str, Any]
+    lacks_scores: bool
+
+    @property
+    def orders_jobs(self) -> bool:
+        """Whether it decides when jobs start."""
+        return bool(self.points & _ORDERING_POINTS)
+
+    @property
+    def chooses_nodes(self) -> bool:
+        """Whether it decides where pods run."""
+        return bool(self.points & {"filter", *_CHOOSING_POINTS})
+
+
+@own_copy(is_one_policy=False)
+def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kubernetes: str | None) -> PolicyTraits:
+    """Read a policy as a run would get it. Raise InputError if it is invalid."""
+    policy = policy_of(validated(PolicyFragment, fragment), folder, fragment.where(), kubernetes)
+    keys = expand_profile_name(policy.fragment.model_dump(exclude_unset=True), policy.folder, policy.where)
+    if policy.fragment.command is not None:
+        return PolicyTraits(frozenset({"score"}), (), keys, {}, lacks_scores=False)
+
+    completed = complete(policy, cluster)
+    loaded = completed.load()
+    usual = {"GpuShare", *(entry["name"] for entry in loaded.kubernetes.plugins)}
+    usual.update(addition.plugin for addition in completed.additions)
+    points = set()
+    for profile in loaded.profiles:
+        for point, entries in profile.listed.items():
+            if any(entry.plugin.name not in usual for entry in entries):
+                points.add(point)
+    if _sets_scores(keys):
+        points.add("score")
+    return PolicyTraits(
+        frozenset(points), tuple(policy.names), keys, _score_keys(completed), _lacks_scores(policy, points)
+    )
+
+
+def _sets_scores(keys: dict[str, Any]) -> bool:
+    if keys.get("score") is not None:
+        return True
+    if registry.FIT in keys.get("args", {}):
+        return True
+    return any(name in registry.SCORING_STRATEGIES for name in keys.get("plugins") or ())
+
+
+def _lacks_scores(policy: Policy, points: set[str]) -> bool:
+    if policy.is_explicit:  # a profile in upstream's form means what it means to kube-scheduler
+        return False
+    if DEFAULT in policy.names:
+        return False
+    return bool(points) and not points & _CHOOSING_POINTS
+
+
+def _score_keys(completed: CompletedPolicy) -> dict[str, Any]:
+    """Express the scores of a policy's first profile as the keys ``score`` and ``args``."""
+    source = completed.source
+    profile = completed.load().profiles[0]
+    entries = profile.listed["score"]
+    weights = {absolute_reference(entry.plugin.reference, source.base): entry.weight for entry in entries}
+    defaults = default_configuration(source.kubernetes).profiles[0].listed["score"]
+    keys: dict[str, Any] = {}
+    if weights != {entry.plugin.reference: entry.weight for entry in defaults}:
+        keys["score"] = weights
+    for entry in entries:
+        if args := profile.args.get(entry.plugin.name):
+            keys.setdefault("args", {})[entry.plugin.name] = dict(args)
+    return keys
+
+
+def with_scores(fragment: dict[str, Any], scores: dict[str, Any]) -> dict[str, Any]:
+    """Give a fragment the :attr:`PolicyTraits.scores` of another policy."""
+    return fragment | dict(merge(scores, fragment))
+
+
+def absolute_reference(name: str, folder: Path | None = None) -> str:
+    """Make the path in ``file.py`` or ``file.py:Class`` absolute."""
+    file, suffix, rest = name.rpartition(".py")
+    if not suffix or rest[:1] not in ("", ":"):
+        return name
+    return f"{Path(folder or '', file + suffix).resolve()}{rest}"
+
+
+def orders_jobs(name: str, where: str) -> bool:
+    """Return whether a named plugin decides when jobs start, and not only where."""
+    plugins = set(plugins_of(name, where=where)) - {DEFAULT, *registry.SCORING_STRATEGIES}
+    classes = (registry.find(plugin, where=where).cls for plugin in sorted(plugins))
+    return any(_ORDERING_POINTS.intersection(registry.points_of(cls)) for cls in classes)
+
+
+@per_trace
+def preference_scores(trace: Trace) -> frozenset[str]:
+    """Name the default scores for which a trace has preferences or soft taints."""
+    preferences = Preferences()
+    for pod in expected_pods(trace):
+        preferences.code(pod.info.spec)
+    if any(map(soft_taints, [*cluster_nodes(trace), *later_nodes(trace)])):
+        preferences.scores.add("TaintToleration")
+    return frozenset(preferences.scores)
+
+
+def with_preferences(fragment: dict[str, Any], scores: Collection[str]) -> dict[str, Any]:
+    """Add default ``scores`` to a fragment that has replaced them, weighted as in the default profile."""
+    own = fragment.get("score")
+    if not (own and scores):
+        return fragment
+    defaults = default_configuration().profiles[0].listed["score"]
+    added = {entry.plugin.name: entry.weight * max(own.values()) for entry in defaults if entry.plugin.name in scores}
+    extended = fragment | {"score": own | added}
+    if "FirstFit" in own:
+        # Otherwise all other nodes would tie whenever the first one goes against a preference.
+        extended["args"] = fragment.get("args", {}) | {"FirstFit": {"graded": True}}
+    return extended

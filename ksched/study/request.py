@@ -1,0 +1,148 @@
+"""What a study is resolved from: the user's keys, and the traces and policies that they name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import cache
+from typing import Any
+
+from ksched.documents import validated
+from ksched.errors import InputError
+from ksched.experiments.expand import Cell, Fragment, expand_first_seed
+from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
+from ksched.policies import ClusterTraits
+from ksched.question import shared_traits
+from ksched.report.metrics.registry import Function, Metric
+from ksched.runs.cluster_options import ClusterOptions
+from ksched.study.facts import Purpose
+from ksched.study.metrics import experiment_metrics
+from ksched.study.policy_traits import PolicyTraits, policy_traits
+from ksched.traces.edit.prices import priced
+from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
+from ksched.traces.replicates import suggest_replicates
+from ksched.traces.trace import Trace
+
+ONE_REPLAY = {"draws": 0}
+"""The ``replicates`` that ask for no verdict."""
+
+
+class GivenTrace:
+    """One value of the axis ``trace``. If other axes change it, its first variant stands for all.
+
+    Attributes:
+        trace: Its tables, after the edits.
+        mode: Its replay mode; "" if another axis varies that.
+        keys: Its first variant, without the key ``replicates``.
+        highest_load: The greatest factor on its arrival rate.
+        suggest_replicates: :func:`ksched.traces.replicates.suggest_replicates` for this trace.
+    """
+
+    def __init__(self, name: str, fragments: list[Fragment], workloads: Workloads, experiment: Experiment) -> None:
+        self.name = name
+        self._fragments = fragments
+        variants = [validated(TraceFragment, one.with_keys({"replicates": None})) for one in fragments]
+        self.keys = variants[0]
+        self.highest_load = max(variant.edit.load or 1 for variant in variants)
+        source = workloads.unedited(self.keys, fragments[0].where())
+        if experiment.prices and self.keys.edit.nodes is None:
+            _check_prices(source, experiment)
+        self.trace = workloads.edited(self.keys)
+        self.is_generated = source.manifest.generator is not None
+        modes = {variant.replay.mode or self.trace.manifest.replay_mode for variant in variants}
+        self.mode = modes.pop() if len(modes) == 1 else ""
+        if self.mode == "snapshot" and is_cluster(self.trace):
+            require_nodes(self.trace)
+        self.cluster = ClusterTraits.of_trace(self.trace).in_replay({"mode": self.mode, "gpus": self.keys.replay.gpus})
+        # A generator draws first, and the edits follow.
+        sampled = source if self.is_generated else self.trace
+        self.suggest_replicates = cache(lambda draws, method: suggest_replicates(sampled, draws, method=method))
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether it is replayed by its own clock."""
+        return self.mode == "timestamp"
+
+    def values(self, key: str) -> list[Any]:
+        """List the distinct values that the user gave to a dotted key."""
+        return _values(self._fragments, key)
+
+
+def _check_prices(trace: Trace, experiment: Experiment) -> None:
+    try:
+        priced(trace.tables(), dict(experiment.prices))
+    except InputError as error:
+        raise InputError(error.message, where=experiment.document.where(("prices",)), hint=error.hint) from None
+
+
+class Request:
+    """An experiment with ``defaults: auto``, and what its keys name. All of it is read once.
+
+    Attributes:
+        metrics: The known metrics, and the primary ones that the user named.
+        traits: Those that all traces share.
+        policies: The policies that the user listed, by label.
+        cells: The cells of the first seed.
+    """
+
+    def __init__(
+        self, given: Experiment, workloads: Workloads, purpose: Purpose, more_metrics: Iterable[Metric | Function] = ()
+    ) -> None:
+        self.given = given
+        self.purpose = purpose
+        self.metrics = experiment_metrics(given, more_metrics)
+        if given.tune is not None and not self.metrics.names:
+            self.metrics = experiment_metrics(
+                given, named=given.tune.goal, where=given.document.where(("tune", "goal"))
+            )
+        self.cells = expand_first_seed(given)
+        self._clusters = _distinct(cell.cluster for cell in self.cells)
+        versions = [validated(ClusterOptions, fragment).kubernetes for fragment in self._clusters]
+        self.traces = [
+            GivenTrace(name, _distinct(cell.trace for cell in self._cells_with("trace", name)), workloads, given)
+            for name in given.axis_values["trace"]
+        ]
+        self.traits = shared_traits([study_traits(one.trace) for one in self.traces])
+        self._kubernetes = versions[0] if self.cluster_values("kubernetes") else self.traits.kubernetes or None
+        listed = [value.name for value in given.axes["policy"].values if value.at]
+        self.policies = {label: self._traits_of(label) for label in listed}
+
+    @property
+    def keys(self) -> Mapping[str, Any]:
+        """The top-level keys that the user set."""
+        return dict(self.given.document.data)
+
+    @property
+    def has_seeds(self) -> bool:
+        """Whether the user chose the seeds."""
+        if self.given.tune is not None and SEED in self.given.tune.train:
+            return True
+        return bool(self.given.axes[SEED].values[0].at)
+
+    def cluster_values(self, key: str) -> list[Any]:
+        """List the distinct values that the user gave to a dotted key of the cluster."""
+        return [value for value in _values(self._clusters, key) if value is not None]
+
+    def _cells_with(self, axis: str, value: str) -> list[Cell]:
+        return [cell for cell in self.cells if cell.axes[axis] == value]
+
+    def _traits_of(self, label: str) -> PolicyTraits:
+        """Join the traits of the variants that other axes make of a policy."""
+        fragments = _distinct(cell.policy for cell in self._cells_with("policy", label))
+        cluster = self.traces[0].cluster
+        variants = [policy_traits(one, self.given.folder, cluster, self._kubernetes) for one in fragments]
+        return variants[0]._replace(
+            points=frozenset().union(*(variant.points for variant in variants)),
+            lacks_scores=all(variant.lacks_scores for variant in variants),
+        )
+
+
+def _distinct(fragments: Iterable[Fragment]) -> list[Fragment]:
+    return list({repr(fragment.data): fragment for fragment in fragments}.values())
+
+
+def _values(fragments: Iterable[Fragment], key: str) -> list[Any]:
+    values: list[Any] = [fragment.data for fragment in fragments]
+    for step in key.split("."):
+        values = [value[step] for value in values if isinstance(value, dict) and step in value]
+    return list({repr(value): value for value in values}.values())

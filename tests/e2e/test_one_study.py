@@ -1,0 +1,256 @@
+"""A study is the same from the command line, an experiment file, `evaluate`, `tune` and `Objective`."""
+
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+import yaml
+
+import ksched
+from ksched.errors import InputError
+from ksched.experiments import load_experiment, make_plan
+from ksched.traces import from_jobs, write_trace
+from tests.e2e.recordings import Recording
+
+pytestmark = pytest.mark.slow
+
+AUTO = {"defaults": "auto", "jobs": 1, "progress": False}
+ONCE = {"replicates": {"draws": 0}}
+OUTPUT = ("-o", "out", "-j", "1", "--no-figures")
+POOL = {"cloud.google.com/gke-nodepool": "general"}
+KEEP = """
+class Keep:
+    name = "Keep"
+
+    def __init__(self, spare=0):
+        self.spare = spare
+
+    def filter(self, cycle, pod, nodes):
+        return {"too full": nodes.free("cpu") - pod.request("cpu") < self.spare}
+"""
+MOVER = """
+from ksched_plugins.job_policies.consolidate import Consolidate
+
+class Mover(Consolidate):
+    name = "Mover"
+"""
+
+
+@pytest.fixture(autouse=True)
+def files(cli):
+    Path("keep.py").write_text(KEEP)
+    Path("mover.py").write_text(MOVER)
+
+
+def job_table(count=30):
+    random = np.random.default_rng(1)
+    jobs = {"submit": 300 * np.arange(count), "run": random.choice([600, 1500, 9000], count), "cpu": 2, "mem_gb": 1}
+    nodes = [{"name": f"n{number}", "cpu": 8, "mem_gb": 32, "pool": "general"} for number in range(8)]
+    write_trace(from_jobs(pd.DataFrame(jobs), nodes), Path("jobs"))
+    return "jobs"
+
+
+def named_workload():
+    rows = [f"{number},16,16,{number * 600}.0,{500 + number % 4 * 3000}.0" for number in range(20)]
+    Path("Huawei-East-1-lt.csv").write_text("\n".join(["vmid,cpu,mem,at,lt", *rows]))
+    return "huawei"
+
+
+def history(*, services=4, packs=False, scheduler=None):
+    """Record four nodes of version 1.33, a service on each of the first ones, and eight later pods."""
+    recording = Recording()
+    for number in range(4):
+        recording.node(f"n{number}", 16, version="v1.33.2", **POOL)
+    for number in range(services):
+        recording.pod(f"web{number}-0", f"n{number}", -1, service=f"web{number}")
+
+    def name_scheduler(pod):
+        pod["spec"]["schedulerName"] = scheduler or "default-scheduler"
+
+    for number in range(8):
+        node = "n0" if packs else f"n{(number + 1) % 4}"
+        recording.pod(f"api{number}-0", node, 0.01 * (number + 1), service=f"api{number}", edit=name_scheduler)
+    return recording.trace(Path.cwd(), 3).name
+
+
+def replays(directory):
+    return {(run.axes["policy"], run.axes["seed"]): run.run_id for run in ksched.open_results(directory).finished}
+
+
+def compare(cli, *words):
+    done = cli("compare", *words, *OUTPUT)
+    assert done.code == 0, done.err
+    return " ".join((done.err + done.out).split())
+
+
+def values(metric):
+    return (
+        ksched.compare(ksched.open_results("out")).per_run.query("metric == @metric").groupby("policy")["value"].mean()
+    )
+
+
+@pytest.mark.sample(4)
+@pytest.mark.parametrize("autoscales", [False, True])
+@pytest.mark.parametrize("has_prices", [False, True])
+@pytest.mark.parametrize("write", [job_table, named_workload, history])
+def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_prices, autoscales):
+    monkeypatch.setenv("KSCHED_DATA", str(Path.cwd()))
+    monkeypatch.setattr("ksched.study.defaults._SEEDS", 2)
+    trace = write()
+    keys = {}
+    options = ["--policy", "keep.py", "--arg", "spare=4000"]
+    if has_prices:
+        pool = ksched.evaluate(["default"], trace, jobs=1, progress=False).table("nodes")["pool"][0]
+        keys["prices"] = {pool: 2}
+        options += ["--price", f"{pool}=2"]
+    if autoscales:
+        keys["autoscaling"] = {"recorded": True}
+        options += ["--autoscale"]
+    compare(cli, trace, *options)
+    expected = replays("out")
+    answer = ksched.compare(ksched.open_results("out")).answer
+
+    policy = {"profile": "keep.py", "args": {"Keep": {"spare": 4000}}}
+    result = ksched.evaluate({"keep": policy}, trace, **keys, **AUTO)
+    assert replays(result.sweep.directory) == expected
+    assert str(result.answer) == str(answer)
+
+    study = {"name": trace, "defaults": "auto", "policy": policy, "trace": trace, **keys}
+    Path("study.yaml").write_text(yaml.safe_dump(study))
+    assert not ksched.run_experiment("study.yaml", "out", jobs=1, progress=False).result.done
+    assert replays("out") == expected
+    for file in ("study.yaml", "out/experiment.yaml"):
+        assert {spec.run_id for spec in make_plan(load_experiment(file)).selected} == set(expected.values())
+
+    with ksched.Objective(trace, defaults="auto", isolate=False, **keys) as objective:
+        assert objective(policy).value == pytest.approx(answer.findings[0].result.value, rel=1e-12)
+
+    pytest.importorskip("optuna")
+    policy["args"]["Keep"]["spare"] = "${spare}"
+    train = {"trace": {"early": {"path": trace, "edit": {"to": "2h"}}}}
+    study["tune"] = {"arguments": {"spare": [4000]}, "goal": answer.column.metric, "train": train, "trials": 1}
+    Path("study.yaml").write_text(yaml.safe_dump(study))
+    tuned = ksched.tune("study.yaml", "out", jobs=1)
+    assert replays("out") == expected
+    training, held_out = (ksched.open_results(folder).finished[0].config for folder in (tuned.search, "out"))
+    assert training["replay"] == held_out["replay"]
+    assert training["cluster"]["kubernetes"] == held_out["cluster"]["kubernetes"]
+
+
+def test_a_search_gets_the_value_of_the_whole_trace_and_can_hold_out_periods():
+    trace = job_table(60)
+    result = ksched.evaluate("BestFit", trace, rivals=[], **AUTO)
+    assert result.results.axes["seed"] == tuple("012345678")
+    with ksched.Objective(trace, defaults="auto", isolate=False) as objective:
+        assert objective("BestFit").value == pytest.approx(result.answer.findings[0].result.value)
+    with ksched.Objective(trace, defaults="auto", holdout=2, isolate=False) as objective:
+        assert objective.seeds == [1, 2, 3, 4, 5, 6]
+
+
+def test_the_keys_of_the_user_win():
+    keys = {"kubernetes": "1.35", "replay": {"start": "empty"}, "primary": ["capacity_in_use.cpu"], "seed": 7}
+    result = ksched.evaluate("keep.py", history(), baseline="best-fit", rivals=["WorstFit"], **keys, **AUTO)
+    assert result.results.axes["policy"] == ("best-fit", "keep", "WorstFit")
+    assert result.answer.column.metric == "capacity_in_use"
+    for run in result.results.finished:
+        assert (run.config["cluster"]["kubernetes"], run.axes["seed"]) == ("1.35", "7")
+        assert "start" not in run.config["replay"]
+
+
+def test_the_dry_run_and_the_report_list_the_choices(cli):
+    words = (history(), "--policy", "MostAllocated", "--draws", "0")
+    before = compare(cli, *words, "--dry-run")
+    assert "kubernetes: '1.33'" in before and "whether jobs wait" in before
+    assert not Path("out").exists()
+
+    compare(cli, *words)
+    after = compare(cli, *words, "--dry-run")
+    assert "primary: [nodes_in_use_mean] (no job waits under default)" in after
+    assert "trace.replay.start: recorded" in after and "3 of them finished" in after
+    assert "trace.replay.start" in Path("out/report/index.html").read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    ("keys", "differences"),
+    [
+        ({}, ["empty cluster", "the cluster's 1.33", "default scores"]),
+        ({"replay": {"start": "empty"}, "kubernetes": "1.36"}, ["default scores"]),
+        ({"primary": ["job_wait_mean"]}, ["the cluster's 1.33", "default scores"]),
+        ({"defaults": "fixed"}, []),
+    ],
+)
+def test_without_the_key_a_program_keeps_its_results_and_gets_one_warning(capsys, keys, differences):
+    result = ksched.evaluate(["MostAllocated", "keep.py"], history(), jobs=1, **keys)
+    assert result.summary("nodes_in_use_mean")["nodes_in_use_mean"].tolist() == [1, 4]
+    text = "".join(line for line in capsys.readouterr().err.splitlines() if "defaults: auto" in line)
+    assert text.count("warning:") == bool(differences)
+    assert [one for one in ("empty cluster", "the cluster's 1.33", "default scores") if one in text] == differences
+
+
+def test_an_objective_names_its_empty_start(capsys):
+    with ksched.Objective(history(), metric="nodes_in_use_mean", isolate=False) as objective:
+        assert objective("MostAllocated").value == 1
+    assert capsys.readouterr().err.count("empty cluster") == 1
+
+
+@pytest.mark.parametrize("baseline", ["MostAllocated", "best-fit", "packer.yaml"])
+def test_a_filter_that_rejects_nothing_ties_with_any_baseline(cli, baseline):
+    assert cli("profile", "export", "MostAllocated", "-o", "packer.yaml").code == 0
+    Path("keys.yaml").write_text("plugins: ['keep.py:Keep']")
+    policies = ("--policy", "keep.py", "--policy", "keys.yaml", "--policy", "default+keep.py")
+    compare(cli, job_table(), *policies, "--baseline", baseline, "--rival", "default", "--draws", "0")
+    nodes = values("nodes_in_use_mean")
+    assert ksched.open_results("out").plan["baseline"] == {"policy": Path(baseline).stem}
+    assert nodes["keep"] == nodes["keys"] == nodes[Path(baseline).stem] < nodes["default"] == nodes["default+keep"]
+
+
+@pytest.mark.parametrize(("packs", "baseline"), [(False, "default"), (True, "MostAllocated")])
+def test_the_record_chooses_the_baseline(packs, baseline):
+    result = ksched.evaluate("WorstFit", history(services=1, packs=packs), rivals=[], **ONCE, **AUTO)
+    assert result.results.axes["policy"] == (baseline, "WorstFit")
+
+
+def test_a_mover_is_judged_by_nodes_although_an_empty_cluster_would_need_no_move():
+    policy = {"plugins": ["MostAllocated", "Consolidate"], "args": {"Consolidate": {"budget": 100}}}
+    answer = ksched.evaluate({"mine": policy}, history(), rivals=[], **ONCE, **AUTO).answer
+    assert answer.column.metric == "nodes_in_use_mean"
+    assert answer.findings[0].result.value < answer.findings[0].result.other_value == 4
+
+
+@pytest.mark.parametrize("keys", [{}, {"autoscaling": {"recorded": True}}])
+def test_a_copy_of_the_rival_ties_with_it(keys):
+    result = ksched.evaluate("mover.py", job_table(150), **keys, **ONCE, **AUTO)
+    summary = result.summary(["nodes_in_use_mean", "moved_pods"])
+    assert summary.loc["mover"].tolist() == summary.loc["Consolidate"].tolist()
+
+
+def test_a_rival_gets_about_as_many_moves():
+    policy = {"profile": "mover.py", "args": {"Mover": {"budget": 100, "intervalSeconds": 300}}}
+    moves = ksched.evaluate({"mine": policy}, job_table(150), **ONCE, **AUTO).summary("moved_pods")["moved_pods"]
+    assert moves["mine"] > 10
+    assert moves["Consolidate"] == pytest.approx(moves["mine"], rel=0.3)
+
+
+@pytest.mark.parametrize(("scheduler", "used", "text"), [(None, 1, "places all pods"), ("packer", 3, "others keep")])
+def test_a_named_profile_places_all_pods_or_those_that_name_it(cli, capsys, scheduler, used, text):
+    assert cli("profile", "export", "MostAllocated", "--scheduler-name", "packer", "-o", "packer.yaml").code == 0
+    result = ksched.evaluate(["packer.yaml"], history(services=3, scheduler=scheduler), jobs=1)
+    nodes = result.table("pods")["node"]
+    assert nodes.notna().all() and nodes.nunique() == used
+    assert text in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "place"),
+    [("policy: {score: {Unknown: 1}}", "4: policy"), ("rivals: [other]", "4: rivals"), ("prices: {x: 1}", "4: prices")],
+)
+def test_a_mistake_names_the_line_that_the_user_wrote(cli, line, place):
+    Path("study.yaml").write_text(f"name: study\ndefaults: auto\ntrace: {job_table()}\n{line}\n")
+    assert cli("compare", "study.yaml", *OUTPUT).complains(f"study.yaml:{place}")
+    assert not Path("out").exists()
+
+
+def test_capacity_planning_refuses_automatic_defaults():
+    with pytest.raises(InputError, match="automatic defaults"):
+        ksched.capacity("BestFit", job_table(), target="job_wait_mean<=1s", defaults="auto")
