@@ -42,6 +42,7 @@ ALSO_TESTED_IN = {
         "tests/combinations/test_suspension.py",
     ],
     "ksched/sizing": ["tests/clusters"],
+    "ksched/study": ["tests/e2e/test_one_study.py", "tests/e2e/test_compare_trace.py"],
     "ksched/traces/kubernetes": ["tests/clusters"],
     "plugins/ksched_plugins": ["tests/plugins/test_contract.py"],
     "plugins/ksched_plugins/compat": ["tests/released"],

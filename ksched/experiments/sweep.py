@@ -96,7 +96,8 @@ def default_output(name: str) -> Path:
 def warn_of_private_changes(sweep: Sweep) -> None:
     """Tell a script that the variables of a plugin's module lack what the runs have collected in them."""
     store = ResultStore(sweep.directory)
-    notes = (note for run_id in (*sweep.result.done, *sweep.result.kept) for note in store.facts(run_id)["notes"])
+    finished = [spec.run_id for spec in sweep.plan.selected if spec.run_id not in sweep.result.failed]
+    notes = (note for run_id in finished for note in store.facts(run_id).get("notes", ()))
     for note in sorted({note for note in notes if note.startswith(PRIVATE_CHANGE)}):
         sys.stderr.write(f"warning: {note}\n")
 

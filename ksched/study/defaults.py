@@ -507,14 +507,18 @@ class _Resolution:
         """Give a rival about as many moves as the policy under study makes, since more moves free more nodes."""
         self._movers.append(rival)
         moves: Moves | None = self._fact(Fact.MOVES, None)
-        if moves is None or max(moves.own, moves.rival) <= _SIMILAR_MOVES * min(moves.own, moves.rival):
+        if moves is None or _are_similar(moves):
             return
         args = {"budget": _rounded(moves.own)}
+        # The budget accrues with the arrivals, so some of it comes too late to be spent.
+        matched: Moves | None = self._fact(Fact.MATCHED_MOVES, None)
+        if matched is not None and matched.rival and not _are_similar(matched):
+            args["budget"] = _rounded(moves.own * matched.own / matched.rival)
         if moves.own > moves.rival:  # a budget is of no use without rounds in which to spend it
             args["intervalSeconds"] = _rounded(min(max(moves.interval_s, 1), _LONGEST_ROUND_S))
         fragment = self._draft.policies[rival]
         fragment["args"] = fragment.get("args", {}) | {_MOVER: args}
-        reason = f"the policy under study moves {args['budget']:g} of 100 pods"
+        reason = f"the policy under study moves {_rounded(moves.own):g} of 100 pods"
         self._draft.explain(f"axes.policy.{rival}.args", {_MOVER: args}, reason)
 
     # -- the replicates --------------------------------------------------------------------------------------------
@@ -545,7 +549,12 @@ class _Resolution:
             if given.values("replicates") == [ONE_REPLAY]:
                 windows = given.suggest_replicates(0, "windows") if given.is_timed else None
                 self._draft.fragments("trace")[given.name]["replicates"] = windows
-        if self._request.has_seeds or any(given.values("replicates") for given in traces):
+        if any(given.values("replicates") for given in traces):
+            return
+        if self._request.has_seeds:  # they break ties, or select the cells of a named workload
+            for given in traces:
+                if "cells" in (own := given.suggest_replicates(0, "windows") or {}):
+                    self._draft.choose("trace.replicates", own, _WHY_REPLICATES["cells"], of=given.name)
             return
         replicates = self._suggested_replicates()
         if replicates is None:
@@ -656,6 +665,10 @@ def _filled_resource(given: GivenTrace) -> str | None:
     if demand.get("gpu"):
         return "gpu"
     return max(demand, key=demand.__getitem__, default="cpu")
+
+
+def _are_similar(moves: Moves) -> bool:
+    return max(moves.own, moves.rival) <= _SIMILAR_MOVES * min(moves.own, moves.rival)
 
 
 def _rounded(number: float, digits: int = 3) -> float:

@@ -26,6 +26,7 @@ class Fact(Enum):
     STOPS = "whether the policy suspends or moves jobs"
     RECORD = "which scheduler matches the record"
     MOVES = "how many pods the policy and its rival move"
+    MATCHED_MOVES = "how much of an equal budget of moves the rival spends"
     OTHERS_WAIT = "whether jobs wait under any policy"
     PERIODS = "whether periods can give a verdict"
 

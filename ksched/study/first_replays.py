@@ -44,6 +44,7 @@ class FirstReplays:
             Fact.STOPS: self._stops,
             Fact.RECORD: self._record,
             Fact.MOVES: self._moves,
+            Fact.MATCHED_MOVES: self._moves,
             Fact.OTHERS_WAIT: self._others_wait,
             Fact.PERIODS: self._periods,
         }

@@ -163,8 +163,7 @@ def _set_policies(keys: _Options, study: TraceStudy) -> None:
     studied = {text: _labelled(text, "--policy") for text in study.policies}
     _set_arguments(keys, study.arguments, {text: fragment for text, (_, fragment) in studied.items()})
     focus = [_add_policy(keys, label, fragment, "--policy") for label, fragment in studied.values()]
-    for text in dict.fromkeys(study.quotas):
-        focus.append(_add_policy(keys, text.replace(",", "+"), quota_policy(text), "--quota"))
+    focus += [_add_policy(keys, text.replace(",", "+"), quota_policy(text), "--quota") for text in study.quotas]
     if focus:
         keys.set("--policy", ("focus",), focus)
     if study.rivals:

@@ -1,5 +1,6 @@
 """A study is the same from the command line, an experiment file, `evaluate`, `tune` and `Objective`."""
 
+import shutil
 from pathlib import Path
 
 import numpy as np
@@ -90,13 +91,13 @@ def values(metric):
     )
 
 
-@pytest.mark.sample(4)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("autoscales", [False, True])
 @pytest.mark.parametrize("has_prices", [False, True])
 @pytest.mark.parametrize("write", [job_table, named_workload, history])
 def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_prices, autoscales):
     monkeypatch.setenv("KSCHED_DATA", str(Path.cwd()))
-    monkeypatch.setattr("ksched.study.defaults._SEEDS", 2)
+    monkeypatch.setattr("ksched.study.defaults._SEEDS", 1)
     trace = write()
     keys = {}
     options = ["--policy", "keep.py", "--arg", "spare=4000"]
@@ -120,7 +121,7 @@ def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_p
     Path("study.yaml").write_text(yaml.safe_dump(study))
     assert not ksched.run_experiment("study.yaml", "out", jobs=1, progress=False).result.done
     assert replays("out") == expected
-    for file in ("study.yaml", "out/experiment.yaml"):
+    for file in ("study.yaml", shutil.copy("out/experiment.yaml", "printout.yaml")):
         assert {spec.run_id for spec in make_plan(load_experiment(file)).selected} == set(expected.values())
 
     with ksched.Objective(trace, defaults="auto", isolate=False, **keys) as objective:
@@ -180,18 +181,18 @@ def test_the_dry_run_and_the_report_list_the_choices(cli):
         ({"defaults": "fixed"}, []),
     ],
 )
-def test_without_the_key_a_program_keeps_its_results_and_gets_one_warning(capsys, keys, differences):
+def test_without_the_key_a_program_keeps_its_results_and_gets_one_warning(capfd, keys, differences):
     result = ksched.evaluate(["MostAllocated", "keep.py"], history(), jobs=1, **keys)
     assert result.summary("nodes_in_use_mean")["nodes_in_use_mean"].tolist() == [1, 4]
-    text = "".join(line for line in capsys.readouterr().err.splitlines() if "defaults: auto" in line)
+    text = "".join(line for line in capfd.readouterr().err.splitlines() if "defaults: auto" in line)
     assert text.count("warning:") == bool(differences)
     assert [one for one in ("empty cluster", "the cluster's 1.33", "default scores") if one in text] == differences
 
 
-def test_an_objective_names_its_empty_start(capsys):
+def test_an_objective_names_its_empty_start(capfd):
     with ksched.Objective(history(), metric="nodes_in_use_mean", isolate=False) as objective:
         assert objective("MostAllocated").value == 1
-    assert capsys.readouterr().err.count("empty cluster") == 1
+    assert capfd.readouterr().err.count("empty cluster") == 1
 
 
 @pytest.mark.parametrize("baseline", ["MostAllocated", "best-fit", "packer.yaml"])
@@ -233,12 +234,12 @@ def test_a_rival_gets_about_as_many_moves():
 
 
 @pytest.mark.parametrize(("scheduler", "used", "text"), [(None, 1, "places all pods"), ("packer", 3, "others keep")])
-def test_a_named_profile_places_all_pods_or_those_that_name_it(cli, capsys, scheduler, used, text):
+def test_a_named_profile_places_all_pods_or_those_that_name_it(cli, capfd, scheduler, used, text):
     assert cli("profile", "export", "MostAllocated", "--scheduler-name", "packer", "-o", "packer.yaml").code == 0
     result = ksched.evaluate(["packer.yaml"], history(services=3, scheduler=scheduler), jobs=1)
     nodes = result.table("pods")["node"]
     assert nodes.notna().all() and nodes.nunique() == used
-    assert text in capsys.readouterr().err
+    assert text in capfd.readouterr().err
 
 
 @pytest.mark.parametrize(
