@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import output_option
+from ksched.cli.options import DataFolder, output_option
 from ksched.common.plugin_warnings import about_plugin, mark_printed, not_printed
 from ksched.common.terminal import Console, indented
 from ksched.errors import InputError
@@ -38,6 +38,10 @@ def list_plugins(
 def check(
     plugin: Annotated[str, typer.Argument(help="An installed name, module:Class or path/to/file.py:Class.")],
     args: Annotated[str, typer.Option(metavar="JSON", help="The plugin's arguments, as in pluginConfig.")] = "{}",
+    trace: Annotated[
+        Path | None, typer.Option(metavar="NAME", help="Also show what it does for the first pods of this workload.")
+    ] = None,
+    data: DataFolder = None,
 ) -> None:
     """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
     from ksched.contract.check import cost_notes, plugin_checks, plugin_warnings, printing, raise_violations
@@ -45,6 +49,7 @@ def check(
     from ksched.framework.plugin_record import read_plugin
     from ksched.policies.names import expand_strategy
 
+    reference = plugin
     arguments = parse_arguments(args)
     if plugin in registry.SCORING_STRATEGIES:
         expanded = expand_strategy({"plugins": [plugin], "args": {plugin: arguments}}, None, "--args")
@@ -54,13 +59,17 @@ def check(
     checks = plugin_checks(found.cls, arguments)
     with printing() as printed:
         raise_violations(checks)
-        warnings = plugin_warnings(checks)
+        warnings = plugin_warnings(checks, names=trace is None)  # the trace has the names that matter
     for warning in (*warnings, printed.warning()):
         if warning is not None:
             typer.echo(f"warning: {warning}", err=True)
     typer.echo(f"{found.name} passes all {len(checks)} checks")
     for note in cost_notes(read_plugin(found.make(arguments, where="--args"))):
         typer.echo(f"speed: {note}")
+    if trace is not None:
+        from ksched.cli.plugin_trial import print_trial, trial_run
+
+        print_trial(trial_run(reference, found.name, parse_arguments(args), trace, data), found.name, trace)
 
 
 def _installed() -> list[dict[str, Any]]:

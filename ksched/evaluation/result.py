@@ -162,6 +162,20 @@ class Evaluation:
             names += [*_USUAL, *PREFERENCES, *TIE_BREAKERS]
         return names + sorted(metric.name for metric in own_metrics(named.known))
 
+    def plugin_effects(self) -> pd.DataFrame:
+        """Return what each filter and score did, pooled over each policy's runs.
+
+        Returns:
+            A row for each policy, plugin and point, with the columns of the table ``plugin_effects``. The effects are
+            shares of the sampled ``decisions``, from 0 to 1.
+        """
+        from ksched.report.analysis.grid import Grid, baseline_of
+        from ksched.report.analysis.plugin_effects import effect_shares
+
+        grid = Grid(self._results, baseline_of(self._results, None))
+        runs = {name: [run for one in grid.workloads for run in grid.runs_of(one, name)] for name in grid.policies}
+        return effect_shares(runs).set_index(["policy", "plugin", "point"])
+
     def plot(self, name: str, **options: Any) -> Any:
         """Draw a figure of the report.
 

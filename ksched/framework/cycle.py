@@ -303,6 +303,11 @@ class _DryRunCycle(Cycle):
         """Record nothing."""
 
 
+def first_tie_break(seed: int, pod: PodView) -> int:
+    """Return ``cycle.tie_break()`` for a pod's first attempt."""
+    return randomness.extended(randomness.stream_of(seed, SELECT_HOST), pod.workload, pod.index, 0, 1, 0)
+
+
 def first_tie_breaks(seed: int, names: Sequence[str], numbers: Sequence[Sequence[int]]) -> list[int]:
     """Return ``cycle.tie_break()`` for the first attempts of some pods, given their ``numbers`` within workloads."""
     workloads = np.fromiter(map(randomness.text_key, names), np.uint64).repeat(list(map(len, numbers)))

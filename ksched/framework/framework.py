@@ -21,6 +21,7 @@ from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation
+from ksched.framework.decide.effects import EffectCounter
 from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, Scored, ScoresOfRows, counts_of
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
@@ -109,6 +110,8 @@ class Framework(BindingCycle):
         self.searches_all = self.plan is None and not self._extending and profile.percentage_of_nodes_to_score >= 100
         """Whether the plugins alone choose among all nodes: there is no batch, extender or sample."""
         self.node_local_check: NodeLocalCheck | None = None
+        self.effects: EffectCounter | None = None
+        """Counts what the plugins do in a sample of the decisions."""
         self._enqueuing: PluginsBySpec = Memo()
         sorter = self.at["queueSort"][0]
         self.queue_sort_key: Callable[[PodView, int], Any] = partial(sorter.call, "queue_sort_key")
@@ -197,21 +200,28 @@ class Framework(BindingCycle):
         if not self.table.n:
             return self._without_nodes(decision, cycle)
 
+        effects = self.effects if self.effects is not None and self.effects.samples(pod) else None
+
         # PreFilter may reject the pod before any node is looked at.
         evaluation = self.evaluation(pod, cycle)
         status = evaluation.pre_filter().status
         if status is not None:
+            if effects is not None:
+                effects.count_refusal(cycle, status)
             cycle.failure = Failure(evaluation, None, None)
             return self._rejected_everywhere(decision, status)
 
-        if not self._decide_from_totals(decision, evaluation, top):
+        # The totals do not tell the plugins apart.
+        if effects is not None or not self._decide_from_totals(decision, evaluation, top):
             try:
-                self._filter_and_score(decision, evaluation, top)
+                self._filter_and_score(decision, evaluation, top, effects)
             except ExtenderError as error:
                 return self._rejected_everywhere(decision, Status.error(str(error)))
         return decision
 
-    def _filter_and_score(self, decision: Decision, evaluation: Evaluation, top: int) -> None:
+    def _filter_and_score(
+        self, decision: Decision, evaluation: Evaluation, top: int, effects: EffectCounter | None
+    ) -> None:
         """Find the feasible nodes, score them, and select the best (upstream: schedulePod)."""
         # A pod that has preempted others takes the node that they left, without a look at the rest.
         nominated = self.filter_nominated_node(evaluation)
@@ -229,9 +239,13 @@ class Framework(BindingCycle):
             self._rejected_everywhere(decision, Status.error(text).by(error.plugin))
             return
 
+        if effects is not None:
+            effects.count_filters(evaluation, filtered)
         if filtered.count:
             scored = self._score(evaluation, filtered)
             self._choose(decision, scored, evaluation.cycle, top)
+            if effects is not None:
+                effects.count_scores(evaluation, scored, self.table.index[decision.node or ""])
         self._record_search(decision, evaluation, filtered, nominated)
         if self.node_local_check is not None:
             self.node_local_check.after_decision(evaluation, filtered)

@@ -19,6 +19,9 @@ from ksched.tables.unknown_names import UnknownNames
 if TYPE_CHECKING:
     from ksched.framework.configure.profile import Profile
 
+_OTHER_DECISIONS = ("plan_jobs", "place", "generate_placements", "post_filter", "permit")
+"""Beside one of these hooks, a filter or score may only assist, and seldom act."""
+
 
 class ScoreRange:
     """The range of the scores that one method has returned.
@@ -73,12 +76,22 @@ class PluginWatch:
         """The warning for each plugin that has ranked a job or pod as NaN."""
         self.held_gangs: dict[str, str] = {}
         """For each plugin that has held a gang's pod at Permit, the gang scheduler that runs beside it."""
+        self.warned: set[str] = set()
+        """The plugins whose scores :meth:`warnings` has found too narrow."""
         for plugin in plugins:
             if plugin.is_shipped:
                 continue
             self._plugins[plugin.name] = plugin
             if (method := final_score_method(plugin)) is not None:
                 self.narrow_scores[plugin.name, method] = ScoreRange()
+
+    def deciding_points(self) -> dict[str, list[str]]:
+        """Return the points ``filter`` and ``score`` of each plugin that has no other way to change a schedule."""
+        points = {}
+        for name, plugin in self._plugins.items():
+            if plugin.hooks.isdisjoint(_OTHER_DECISIONS) and (own := sorted(plugin.hooks & {"filter", "score"})):
+                points[name] = own
+        return points
 
     def warnings(self, nodes: int) -> Iterator[str]:
         """Yield the warnings of a run on this number of ``nodes``."""
@@ -91,6 +104,7 @@ class PluginWatch:
         for (name, method), scores in self.narrow_scores.items():
             # On a single node, no score decides anything.
             if nodes != 1 and (warning := scores.warning(self._plugins[name].cls, method)):
+                self.warned.add(name)
                 yield about_plugin(name, warning)
         for name, text in sorted(self.nan_ranks.items()):
             yield about_plugin(name, text)

@@ -80,8 +80,8 @@ def axis_columns(axes: Iterable[str], taken: Collection[str]) -> dict[str, str]:
 
 def displaced_columns(table: str, axes: Collection[str]) -> dict[str, str]:
     """Map each added column of a table that collides with an axis column to ``<table>_<column>``."""
-    # Plugins choose the columns of their table, so any axis may collide with one.
-    added = axes if table == "plugin_values" else ADDED_COLUMNS.get(table, ())
+    # Plugins choose the columns of plugin_values, so any axis may collide with one.
+    added = axes if table in ("plugin_values", "plugin_effects") else ADDED_COLUMNS.get(table, ())
     return {column: f"{table}_{column}" for column in added if column in axes}
 
 
@@ -90,7 +90,7 @@ def result_columns(run: Path) -> set[str]:
     be read, have none."""
     found: set[str] = set()
     # Programs refer to axes such as ``replicas`` by these names, so tables that were added later rename none.
-    for table in set(TABLES) - {"jobs", "replicas", "plugin_values"}:
+    for table in set(TABLES) - {"jobs", "replicas", "plugin_values", "plugin_effects"}:
         try:
             found |= set(pq.read_schema(run / f"{table}.parquet").names).difference(ADDED_COLUMNS.get(table, ()))
         except (OSError, ArrowInvalid):

@@ -16,6 +16,7 @@ from ksched.accounting.audit import POD_COLUMNS, audit
 from ksched.cluster.scheduler.bulk_retries import BulkRetries
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.errors import InputError
+from ksched.framework import Framework
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -35,6 +36,7 @@ from ksched.runs.drivers import MODES
 from ksched.runs.feature import Setup
 from ksched.runs.input_names import trace_names
 from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.recording.plugin_effects import count_effects, effects_table, sampled_share
 from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
@@ -171,7 +173,13 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     output = simulation.output(timing, close=True)
     output = replace(output, notes=(*output.notes, *simulation.copy.changes()))
     warnings += output.warnings
-    return replace(output, warnings=(*watch.warnings(output.tables["nodes"].num_rows), *warnings))
+    warnings = (*watch.warnings(output.tables["nodes"].num_rows), *warnings)
+    facts = {
+        "own_plugins": watch.deciding_points(),
+        "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
+    }
+    disclosures = {**output.disclosures, **{key: value for key, value in facts.items() if value}}
+    return replace(output, warnings=warnings, disclosures=disclosures)
 
 
 class Simulation:
@@ -211,8 +219,9 @@ class Simulation:
         self.scheduler: Scheduler = cluster.scheduler
 
         expected = expected_pods(self.trace)
-        frameworks = [framework for scheduler in cluster.schedulers for framework in scheduler.frameworks.values()]
+        frameworks = self.frameworks()
         self.unknown_names = unknown_names_of(setup.scheduler.profiles)
+        self.unknown_names.watch_values()
         self._all_nodes = setup.nodes
         self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
         for scheduler in cluster.schedulers:
@@ -250,6 +259,8 @@ class Simulation:
         self._mode = options["mode"]
         self._wants_estimates = setup.is_timed and "estimates" not in options
         self._driver = MODES[self._mode](cluster, client, self.recorder, source, options, progress)
+        if spec.external is None:
+            count_effects(frameworks, sampled_share(self.pods))
         self._driver.begin()
 
     @property
@@ -268,11 +279,14 @@ class Simulation:
         horizon = self._driver.options.get("horizon")
         return self.is_over and horizon is not None and self.cluster.kernel.now >= horizon
 
+    def frameworks(self) -> list[Framework]:
+        """List the frameworks of all schedulers and profiles."""
+        return [framework for scheduler in self.cluster.schedulers for framework in scheduler.frameworks.values()]
+
     def plugins(self) -> Iterator[PluginRecord]:
-        """Yield the plugins of all schedulers and profiles."""
-        for scheduler in self.cluster.schedulers:
-            for framework in scheduler.frameworks.values():
-                yield from framework.records.values()
+        """Yield their plugins."""
+        for framework in self.frameworks():
+            yield from framework.records.values()
 
     def retry_in_bulk(self) -> list[BulkRetries]:
         """Let the schedulers fail equal pods together where they can. Only the recorder learns of such attempts."""
@@ -293,7 +307,7 @@ class Simulation:
 
     def _known_names(self) -> KnownNames:
         known = trace_names(self.trace, self._mode, self.scheduler.cache.table)
-        if any(kind in ("label", "annotation") for kind, _ in self.unknown_names):
+        if any(kind in ("label", "label value", "annotation") for kind, _ in self.unknown_names):
             known.add_nodes(self._all_nodes())  # some may have left, or not have joined yet
         if not self._wants_estimates:  # that some pods have none is usual
             known.names["pod annotation"].add(ESTIMATED_RUN)
@@ -333,6 +347,7 @@ class Simulation:
             optional["recorded_nodes"] = lifetimes
         if self._mode == "timestamp" and (usage := recorded_usage(self.trace)) is not None:
             optional["recorded_usage"] = usage
+        optional["plugin_effects"] = effects_table(self.frameworks())
         if self._plugin_values.rows:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Literal
 from ksched.errors import nearest
 from ksched.objects import Node, Pod, PodSpec, pod_requests
 from ksched.objects.gpu import GPU_MILLI
+from ksched.objects.machinery.selectors import NodeSelectorRequirement, requirement_matches
 from ksched.objects.resources import pod_limits
 from ksched.objects.wellknown import (
     APP_LABEL,
@@ -28,6 +29,8 @@ Kind = Literal[
     "resource",
     "limit",
     "label",
+    "label value",
+    "preference",
     "annotation",
     "pod label",
     "pod annotation",
@@ -37,7 +40,8 @@ Kind = Literal[
     "unshown",
     "field",
 ]
-"""A plain label or annotation is a node's. A field is one that imports drop. An "unshown" name is a warning."""
+"""A plain label or annotation is a node's. A field is one that imports drop. An "unshown" name is a warning.
+The name of a label value or a preference is ``key=value``."""
 
 COLUMN_KEYS = {
     "user": USER_LABEL,
@@ -70,6 +74,8 @@ class KnownNames:
         self.is_imported = False
         """Whether an import has removed the annotations that are not on its allow-list."""
         self._requested: set[str] = set()
+        self._preferences: list[NodeSelectorRequirement] = []
+        self._labels = table.labels
         self._has_metrics = table.metrics is not None
         self.names["resource"].update(table.offered())
         self.names["label"].update(table.labels.keys())
@@ -83,10 +89,12 @@ class KnownNames:
         """Add the labels and annotations of nodes."""
         for node in nodes:
             self.names["label"].update(node.metadata.labels)
+            self.names["label value"].update(f"{key}={value}" for key, value in node.metadata.labels.items())
             self.names["annotation"].update(node.metadata.annotations)
 
     def add_spec(self, spec: PodSpec) -> None:
-        """Add the resources that a pod requests and limits."""
+        """Add the resources that a pod requests and limits, and its preferences."""
+        self._preferences += preferred_labels(spec)
         self._requested.update(pod_requests(spec))
         self.names["limit"].update(pod_limits(spec))
 
@@ -94,12 +102,37 @@ class KnownNames:
         """Return whether any node or pod has a name."""
         if kind == "field":
             return not self.is_imported
+        key, _, value = name.partition("=")
+        if kind == "label value":  # a missing key has a warning of its own
+            return key not in self.names["label"] or value in self._values(key)
+        if kind == "preference":
+            of_key = (one for one in self._preferences if one.key == key)
+            return any(requirement_matches(one.operator, one.values, value) for one in of_key)
         if kind == "column":
             wanted = _OWNERS if name == "owner" else (name,)
             return any(column in wanted for column in self._columns())
         if kind == "estimate":
             return ESTIMATED_RUN in self.names["pod annotation"]
         return name in self.names[kind] or (kind == "resource" and name in self._requested)
+
+    def _values(self, key: str) -> set[str]:
+        """Return the values of a label, including those of nodes that have left the table."""
+        values = {name.partition("=")[2] for name in self.names["label value"] if name.startswith(f"{key}=")}
+        if key in self._labels:
+            values.update(filter(None, self._labels[key].values.values))
+        return values
+
+    def _describe_value(self, kind: Kind, name: str) -> str:
+        key, _, value = name.partition("=")
+        if kind == "preference":
+            preferred = {
+                f"{one.key}={text}" for one in self._preferences if one.operator == "In" for text in one.values
+            }
+            return f"no pod prefers {name}; pods prefer: {_listed(preferred)}"
+        text = f'no node has the value "{value}" for the label "{key}"'
+        if close := nearest(value, self._values(key)):
+            return f'{text}; did you mean "{close}"?'
+        return f"{text}; nodes have: {_listed(self._values(key))}"
 
     def _columns(self) -> list[str]:
         keys = self.names["pod label"] | self.names["pod annotation"]
@@ -109,6 +142,8 @@ class KnownNames:
         """Say that a name is missing, and what there is instead."""
         if kind == "unshown":
             return name
+        if kind in ("label value", "preference"):
+            return self._describe_value(kind, name)
         if kind == "field" and name.endswith("annotations"):
             return (
                 f"{name} is incomplete: snapshot, record and traces import remove most unless given --keep-annotation"
@@ -139,6 +174,14 @@ class KnownNames:
         if close is not None:
             return f'{text}; did you mean "{close}"?'
         return f"{text}{effect}; {holder}s have: {_listed(present_names)}"
+
+
+def preferred_labels(spec: PodSpec) -> list[NodeSelectorRequirement]:
+    """List the requirements on labels in a pod's preferred node affinity."""
+    if spec.affinity is None or spec.affinity.node_affinity is None:
+        return []
+    terms = spec.affinity.node_affinity.preferred_during_scheduling_ignored_during_execution
+    return [wanted for term in terms if term.preference is not None for wanted in term.preference.match_expressions]
 
 
 def _listed(names: Collection[str]) -> str:

@@ -190,7 +190,7 @@ class NodeView:
     def label(self, key: str) -> StrArray:
         """Return the value of label ``key``, U[n]; "" where the node has none."""
         self.reads |= NODE | SPECIFIC
-        return self._table.labels[key].text(self._select)
+        return unknown_names.watched_label(key, self._table.labels[key].text(self._select))
 
     def annotation(self, key: str) -> StrArray:
         """Return the value of annotation ``key``, U[n]; "" where the node has none."""

@@ -49,6 +49,7 @@ from ksched.objects.wellknown import (
     WORKLOAD_ANNOTATION,
 )
 from ksched.tables import unknown_names
+from ksched.tables.known_names import preferred_labels
 from ksched.tables.memo import Memo
 from ksched.tables.unknown_names import note, note_optional, note_present, note_run_time, watched
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
@@ -403,15 +404,10 @@ class PodView:
 
     def prefers(self, key: str, value: str) -> bool:
         """Return whether a term of the pod's preferred node affinity asks for this value of a node label."""
-        affinity = self.info.spec.affinity
-        if affinity is None or affinity.node_affinity is None:
-            return False
-        for term in affinity.node_affinity.preferred_during_scheduling_ignored_during_execution:
-            if term.preference is None:
-                continue
-            for wanted in term.preference.match_expressions:
-                if wanted.key == key and requirement_matches(wanted.operator, wanted.values, value):
-                    return True
+        for wanted in preferred_labels(self.info.spec):
+            if wanted.key == key and requirement_matches(wanted.operator, wanted.values, value):
+                return True
+        unknown_names.note_preference(key, value)
         return False
 
     @property

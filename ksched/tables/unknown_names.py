@@ -14,12 +14,15 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
+import numpy as np
+
 from ksched.common.plugin_warnings import about_plugin
 from ksched.objects import Node, ObjectMeta
 from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
 from ksched.objects.machinery.base import KubeModel
 from ksched.objects.resources import CPU, MEMORY
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
+from ksched.tables.arrays import StrArray
 from ksched.tables.known_names import Kind, KnownNames
 
 if TYPE_CHECKING:
@@ -28,6 +31,8 @@ if TYPE_CHECKING:
 WATCHED_MAPS = 20_000
 """How many maps of labels or annotations a user's code gets as copies that note missing keys. It gets the originals
 from then on, so that a loop over all pods stays fast."""
+WATCHED_COLUMNS = 500
+"""Likewise, how many arrays of a node label note the values with which they are compared."""
 
 _VIEWS = (
     "ksched.tables",
@@ -90,9 +95,18 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         """The annotations with an estimated or requested run time whose value a plugin was given."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
+        self.watches_values = False
+        self.columns_left = 0
+        self.warned: set[str] = set()
+        """The plugins that :meth:`warnings` has named."""
         self._plugins = tuple(plugins)
         self._unreported: list[tuple[UnknownName, str | None]] = []
         self._outer: list[UnknownNames | None] = []
+
+    def watch_values(self) -> None:
+        """Also note label values and preferences. Only a whole workload shows that one is missing."""
+        self.watches_values = self.has_user_code
+        self.columns_left = WATCHED_COLUMNS if self.has_user_code else 0
 
     def __enter__(self) -> Self:
         self._outer.append(_noted)
@@ -134,9 +148,18 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             return []
         known = known_names()
         warnings = []
+        labels: set[tuple[str, str]] = set()
         for unknown, plugin in self._unreported:
             if unknown.name in self.seen[unknown.kind] or known.has(unknown.kind, unknown.name):
                 continue
+            if unknown.kind in ("label value", "preference"):
+                # A plugin may ask for many values of one label, and the first warning lists those that exist.
+                label = (unknown.kind, unknown.name.partition("=")[0])
+                if label in labels:
+                    continue
+                labels.add(label)
+            if plugin is not None:
+                self.warned.add(plugin)
             text = unknown.sentence(known)
             warnings.append(text if plugin is None else about_plugin(plugin, text))
         self._unreported = []
@@ -196,6 +219,53 @@ def note_run_time(key: str) -> None:
     """Record that a plugin was given the run time in a pod's annotation."""
     if _noted is not None:
         _noted.run_times_read.add(key)
+
+
+def note_preference(key: str, value: str) -> None:
+    """Record that a plugin asked whether a pod prefers a value of a node label."""
+    if _noted is not None and _noted.watches_values:
+        note_optional("preference", f"{key}={value}")
+
+
+class _WatchedColumn(np.ndarray[Any, Any]):
+    """The values of a node label. It notes the texts with which it is compared, and results are plain arrays."""
+
+    key = ""
+
+    def __eq__(self, other: object) -> Any:
+        self._note([other])
+        return np.asarray(self) == other
+
+    def __ne__(self, other: object) -> Any:
+        self._note([other])
+        return np.asarray(self) != other
+
+    def __array_function__(self, function: Any, types: Any, args: Any, kwargs: Any) -> Any:
+        if function is np.isin and len(args) > 1 and isinstance(args[1], list | tuple):
+            self._note(args[1])
+        result = super().__array_function__(function, types, args, kwargs)
+        return np.asarray(result) if isinstance(result, _WatchedColumn) else result
+
+    def __array_wrap__(self, array: Any, *_: Any) -> Any:  # type: ignore[override]
+        return np.asarray(array)[()]
+
+    def __repr__(self) -> str:
+        return repr(np.asarray(self))
+
+    def _note(self, values: Iterable[object]) -> None:
+        for value in values:
+            if self.key and isinstance(value, str) and value:
+                note_optional("label value", f"{self.key}={value}")
+
+
+def watched_label(key: str, values: StrArray) -> StrArray:
+    """Return a label's values for the caller of a view's method: for a user's code, as an array that notes values."""
+    if _noted is None or _noted.columns_left <= 0 or _module(sys._getframe(2)).startswith(_SHIPPED):
+        return values
+    _noted.columns_left -= 1
+    column = values.view(_WatchedColumn)
+    column.key = key
+    return column
 
 
 class _WatchedMap(dict[str, str]):

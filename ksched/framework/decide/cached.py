@@ -19,10 +19,9 @@ from ksched.framework.decide.evaluation import (
     Found,
     PreFilterOutcome,
     Scored,
-    ScoresOfRows,
     merge,
 )
-from ksched.framework.decide.plain import PlainEvaluation, always_filters, normalized, raw_scores_of, wants_score
+from ksched.framework.decide.plain import PlainEvaluation, always_filters, scores_of, wants_score
 from ksched.framework.decide.signature_entry import SignatureEntry
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.totals import StateTotals
@@ -200,9 +199,9 @@ class CachedEvaluation(PlainEvaluation):
                 nodes = NodeView(self.plugins.table, None if len(rows) == self.plugins.table.n else rows)
             args = self.args(plugin)
             if wants_score(plugin, args, nodes):
-                scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
-                scored.totals = scored.totals + (scores if weight == 1 else weight * scores)
-                parts.append(ScoresOfRows(plugin.name, weight, rows, scores))
+                part = scores_of(plugin, weight, args, nodes, rows)
+                scored.totals = scored.totals + (part.scores if weight == 1 else weight * part.scores)
+                parts.append(part)
         return scored
 
     # -- both at once ---------------------------------------------------------------------------------------

@@ -146,6 +146,13 @@ class PluginScores(Protocol):
     @property
     def weight(self) -> int: ...
 
+    @property
+    def constant(self) -> int | None:
+        """The score of all nodes, if their raw scores are known to be equal."""
+
+    def of(self, rows: IntArray) -> AnyArray:
+        """Return the scores of some feasible ``rows`` of the table."""
+
     def of_few(self, rows: list[int]) -> Iterable[int]:
         """Return the scores of some feasible ``rows`` of the table, to be consumed before the next evaluation."""
 
@@ -155,6 +162,10 @@ class ZeroScores(NamedTuple):
 
     name: str
     weight: int
+    constant: int = 0
+
+    def of(self, rows: IntArray) -> AnyArray:
+        return np.zeros(len(rows), dtype=np.int64)
 
     def of_few(self, rows: list[int]) -> Iterable[int]:
         return [0] * len(rows)
@@ -167,6 +178,8 @@ class ScoresOfRows(NamedTuple):
     weight: int
     rows: IntArray
     scores: AnyArray
+    returned: AnyArray | None = None
+    """What the plugin's last method returned, unless a cache has that."""
     constant: None = None
     """Always None; mirrors ``constant`` of :class:`~.score_part.ScorePart`."""
 

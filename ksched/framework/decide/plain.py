@@ -100,9 +100,9 @@ class PlainEvaluation:
             args = self.args(plugin)
             if not wants_score(plugin, args, nodes):
                 continue
-            scores = normalized(plugin, args, nodes, raw_scores_of(plugin, args, nodes))
-            totals += weight * scores
-            parts.append(ScoresOfRows(plugin.name, weight, rows, scores))
+            part = scores_of(plugin, weight, args, nodes, rows)
+            totals += weight * part.scores
+            parts.append(part)
         return Scored(rows, totals, parts)
 
     def search(self, *, needs_scores: bool) -> Found | None:
@@ -147,14 +147,29 @@ def raw_scores_of(plugin: PluginRecord, args: CallArgs, nodes: NodeView) -> AnyA
     return raw_scores(plugin, plugin.call("score", *args, nodes), len(nodes))
 
 
+def scores_of(plugin: PluginRecord, weight: int, args: CallArgs, nodes: NodeView, rows: IntArray) -> ScoresOfRows:
+    """Score and normalise the feasible ``nodes``, which are these ``rows`` of the table."""
+    raw = raw_scores_of(plugin, args, nodes)
+    returned = own_scores(plugin, args, raw)
+    return ScoresOfRows(plugin.name, weight, rows, _points(plugin, nodes, raw, returned), returned)
+
+
 def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyArray) -> Int64Array:
     """Normalise the ``raw`` scores of the feasible ``nodes`` to integers from 0 to 100."""
-    scores = raw
+    return _points(plugin, nodes, raw, own_scores(plugin, args, raw))
+
+
+def own_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
+    """Run NormalizeScore, if the plugin has that method and declares no normaliser."""
+    if plugin.normalizer is not None or "normalize_score" not in plugin.hooks:
+        return raw
+    return raw_scores(plugin, plugin.call("normalize_score", *args, raw), len(raw), "normalize_score")
+
+
+def _points(plugin: PluginRecord, nodes: NodeView, raw: AnyArray, scores: AnyArray) -> Int64Array:
     normalizer = plugin.normalizer
     if normalizer is not None:
         scores = normalizer.apply(raw, normalizer.inputs(raw))
-    elif "normalize_score" in plugin.hooks:
-        scores = raw_scores(plugin, plugin.call("normalize_score", *args, raw), len(nodes), "normalize_score")
     check_bounds(plugin, scores, raw, nodes)
     return scores.astype(np.int64, copy=False)
 

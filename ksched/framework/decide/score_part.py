@@ -11,7 +11,7 @@ import numpy.typing as npt
 from ksched.framework.decide.columns import ScoreColumn
 from ksched.framework.decide.evaluation import CallArgs
 from ksched.framework.decide.invoke import Raw, check_bounds
-from ksched.framework.decide.plain import normalized
+from ksched.framework.decide.plain import normalized, own_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE, Normalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
@@ -154,3 +154,7 @@ class ScorePart:
     def of_some(self, nodes: NodeView) -> Int64Array:
         """Normalise over ``nodes`` only, a subset of those that pass the filters."""
         return normalized(self.plugin, self.args, nodes, self.column.raw.take(nodes.rows))
+
+    def returned_for(self, rows: IntArray) -> Raw:
+        """Return the plugin's own scores of the feasible ``rows``, before a declared normaliser and the cut."""
+        return own_scores(self.plugin, self.args, self.column.raw.take(rows))

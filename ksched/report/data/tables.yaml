@@ -217,6 +217,21 @@ optional:
     columns:
       job: [text, "As in `jobs`."]
 
+  plugin_effects:
+    row: "One row per filter and score of a profile, and one for the tie-break. They count the first and the successful
+      attempt of a sample of the pods: one in 200, but about 32 at least and half at most."
+    columns:
+      profile: [text, "The profile's `schedulerName`."]
+      plugin: [text, "The plugin, or `tie-break`."]
+      point: [text, "`filter`, which includes PreFilter; `score`; or `tie-break`."]
+      decisions: [integer, "The sampled decisions; for a score and the tie-break, those with several feasible nodes."]
+      rejected_some: [integer, "The filter rejected a node that the filters before it had kept."]
+      rejected_all: [integer, "It rejected all of these, so the pod found no node."]
+      tied: [integer, "The score gave all feasible nodes the same whole number, or skipped the pod."]
+      decided: [integer, "Without the score, a node that lost could have won. For the tie-break: several nodes had the best total."]
+      outvoted: [integer, "The score preferred another node to the chosen one."]
+      truncated: [integer, "The chosen node would have lost if the score had not been cut to a whole number."]
+
   plugin_values:
     row: "One row per call of `record` by a plugin, if there was any. Each keyword adds a column, which is empty where a
       call left it out."
@@ -445,6 +460,21 @@ report:
       part_s: [number, "Their part of the difference from the baseline.", s]
       difference_s: [number, "The mean difference of these jobs alone.", s]
       largest_job_s: [number, "The largest part that one of them has, in the direction of part_s.", s]
+
+  plugin_shares:
+    row: "One row per policy, plugin and point: the table `plugin_effects` of all its runs, as shares from 0 to 1."
+    columns:
+      workload: [text, "The workload."]
+      policy: [text, "The policy."]
+      plugin: [text, "The plugin, or `tie-break`."]
+      point: [text, "`filter`, `score` or `tie-break`."]
+      decisions: [integer, "The sampled decisions."]
+      rejected_some: [number, "The share in which the filter rejected a node."]
+      rejected_all: [number, "The share in which it left none."]
+      tied: [number, "The share in which the score tied all nodes."]
+      decided: [number, "The share that the score or the tie-break decided."]
+      outvoted: [number, "The share in which the score preferred another node."]
+      truncated: [number, "The share in which its exact values would have chosen another node."]
 
   sparse_nodes:
     row: "One row per policy and group of pods, where the question is nodes in use."

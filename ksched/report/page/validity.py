@@ -14,6 +14,7 @@ from ksched.question import SNAPSHOT
 from ksched.report.analysis.advantages import foresight, preference_warnings, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
+from ksched.report.analysis.plugin_effects import effect_warnings
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.building import cannot_separate
@@ -36,7 +37,8 @@ def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[
 
     ``short`` has the texts that replace notes of an import where a run repeats them; an empty one omits the note.
     """
-    found = [*_incomplete(comparison), *_without_values(comparison), *preference_warnings(comparison.results)]
+    found = [*_incomplete(comparison), *_without_values(comparison), *effect_warnings(comparison.results)]
+    found += preference_warnings(comparison.results)
     if comparison.metrics[comparison.answer.column.metric].topic == "placement":
         found += unscored_placements(comparison.results, comparison.baseline)
     found += [*_of_imports(comparison), *rule_warnings(comparison)]
@@ -61,8 +63,8 @@ def warnings(comparison: Comparison, *, with_notes: bool = True, short: Mapping[
 
 
 def disclosures(results: Results) -> list[str]:
-    """Name the advantages that policies had, for a caller that gets values and may never read an answer."""
-    return [*sentences.foresight(foresight(results)), *preference_warnings(results)]
+    """Name policies' advantages and silent mistakes, for a caller that gets values and may never read an answer."""
+    return [*sentences.foresight(foresight(results)), *preference_warnings(results), *effect_warnings(results)]
 
 
 def _incomplete(comparison: Comparison) -> list[str]:

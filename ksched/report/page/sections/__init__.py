@@ -41,12 +41,13 @@ from collections.abc import Iterator
 
 from ksched import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.page.sections import costs, explanation, fairness, placement, times
+from ksched.report.page.sections import costs, explanation, fairness, placement, plugins, times
 from ksched.report.page.tables import Section
 
 SECTIONS = (
     placement.sparse_nodes_section,
     explanation.cause_section,
+    plugins.plugins_section,
     times.jct_section,
     explanation.bounds_section,
     times.recorded_section,

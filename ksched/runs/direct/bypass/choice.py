@@ -29,6 +29,7 @@ class DirectChoice:
         self._framework = framework
         self._cache = cache
         self._check = framework.node_local_check
+        self._effects = framework.effects
         self._table = framework.table
         self._objects = framework.objects
         self._nominator = framework.nominator
@@ -58,6 +59,8 @@ class DirectChoice:
         """
         entry = self.entry(pod)
         if entry is None or (self._check is not None and self._check.is_due):
+            return None
+        if self._effects is not None and self._effects.samples(pod):
             return None
         state = entry.totals
         calls = entry.uncached
@@ -126,6 +129,10 @@ class DirectChoice:
         if not entry.totals.nodes_are_unchanged or not feasibility.counts_pods:
             return None
         return feasibility.room()
+
+    def counts_any(self, pods: Sequence[PodView]) -> bool:
+        """Return whether the plugins' effects on one of the pods are counted, which takes a scheduling cycle."""
+        return self._effects is not None and any(map(self._effects.samples, pods))
 
     def rows_in_order(self, room: Int64Array, count: int) -> list[int]:
         """Return the nodes of up to ``count`` pods that fill the ``room`` in the order of the nodes' names."""

@@ -181,7 +181,7 @@ class QueueBypass(Dispatcher):
             if room is None:
                 return False
             # A policy that fills the nodes in order places the whole gang in one step.
-            if choice is not None and choice.fills_in_order and not needs_decision:
+            if choice is not None and choice.fills_in_order and not (needs_decision or choice.counts_any(pods)):
                 rows = choice.rows_in_order(room, len(pods))
                 table.add_pods(pods, rows)
                 placed += [(self._new.popleft(), table.node_names[row], _NO_ANNOTATIONS) for row in rows]

@@ -1,0 +1,64 @@
+"""``ksched plugins check --trace``: show what a plugin does for the first pods of a workload."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+from rich.table import Table
+
+from ksched.cli.explain_text import print_explanation
+from ksched.common.nouns import count
+from ksched.common.terminal import Console, plain_table
+from ksched.errors import InputError
+from ksched.experiments.plan import make_plan
+from ksched.inspection.specs import one_cell
+from ksched.inspection.trial import first_decisions
+from ksched.report.analysis.plugin_effects import HEADINGS, share_texts, shares_of, telling, warnings_of
+from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS
+from ksched.runs.run_spec import RunSpec
+from ksched.study.flags import TraceStudy, experiment_of_trace
+from ksched.study.planner import Planner
+from ksched.traces import load_trace
+
+_SHOWN_NODES = 3
+
+
+def trial_run(reference: str, name: str, args: dict[str, Any], trace: Path, data: Path | None) -> RunSpec:
+    """Plan the first run that ``ksched compare TRACE`` would give a plugin."""
+    arguments = tuple(f"{name}.{key}={json.dumps(value)}" for key, value in args.items())
+    given = experiment_of_trace(trace, TraceStudy((reference,), draws=0, arguments=arguments), data)
+    if given is None:
+        load_trace(trace, data=data)  # says what is there instead
+        raise InputError(f"{trace} is not a trace", where="--trace", hint="see `ksched traces list`")
+    experiment = replace(Planner(given, data=data).experiment, placed_again=False)
+    return make_plan(one_cell(experiment, {"policy": given.focus[0]}), data=data, only_draws=True).selected[0]
+
+
+def print_trial(spec: RunSpec, name: str, trace: Path) -> None:
+    """Print the effects of a run's plugins, one decision, and the warnings about the plugin ``name``."""
+    trial = first_decisions(spec)
+    shares = shares_of(trial.effects.to_pandas())
+    out = Console(highlight=False)
+    out.print(f"\nWhat each plugin did for the first {count(trial.pods, 'pod', ',')} of {trace}:", markup=False)
+    shown = telling(shares, [name])
+    out.print(_table(shown[shown["point"] == "filter"], "filter", FILTER_EFFECTS))
+    out.print(_table(shown[shown["point"] != "filter"], "score", SCORE_EFFECTS))
+    if trial.example is not None:
+        out.print("\nOne of these decisions:")
+        print_explanation(trial.example, frozenset(trial.example.nodes), limit=_SHOWN_NODES, seed=None)
+    for warning in warnings_of(shares, trial.own_points, trial.warned).values():
+        sys.stderr.write(f"warning: {warning}\n")
+    out.print("\nThe first pods cannot show whether a policy is better; `ksched compare` tests that.", soft_wrap=True)
+
+
+def _table(shares: pd.DataFrame, title: str, effects: Sequence[str]) -> Table:
+    table = plain_table(title, numbers=("decisions", *(HEADINGS[effect] for effect in effects)))
+    for row in shares.to_dict("records"):
+        table.add_row(row["plugin"], f"{row['decisions']:,}", *share_texts(row, effects))
+    return table

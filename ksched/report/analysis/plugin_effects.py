@@ -1,0 +1,122 @@
+"""What each filter and score did, as shares of the sampled decisions, and the mistakes that these reveal."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+import pandas as pd
+
+from ksched.common.plugin_warnings import about_plugin
+from ksched.report.data.results import Results, Run
+from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
+
+TABLE = "plugin_effects"
+HEADINGS = {
+    "rejected_some": "rejected a node",
+    "rejected_all": "rejected all",
+    "tied": "tied all",
+    "decided": "decided",
+    "outvoted": "outvoted",
+    "truncated": "truncated",
+}
+_EFFECTS = [*FILTER_EFFECTS, *SCORE_EFFECTS]
+_FEWEST_DECISIONS = 10
+"""Fewer say too little about a plugin."""
+_OFTEN = 0.01
+"""A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
+_FEWEST_TRUNCATED = 3
+
+
+def shares_of(counts: pd.DataFrame) -> pd.DataFrame:
+    """Sum rows of the table by plugin and point, and divide each count by that of the decisions."""
+    summed = counts.groupby(["plugin", "point"], sort=False, observed=True)[["decisions", *_EFFECTS]].sum(min_count=1)
+    decisions = summed["decisions"].astype(int)
+    shares = summed[_EFFECTS].astype(float).div(decisions, axis=0)
+    shares.insert(0, "decisions", decisions)
+    return shares.reset_index()
+
+
+def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
+    """Pool each policy's runs. Earlier releases stored no counts, and give no rows."""
+    frames = []
+    for policy, runs in runs_by_policy.items():
+        counted = {run.run_id: run for run in runs if run.counts.get(TABLE)}
+        if counted:
+            counts = pd.concat([run.table(TABLE) for run in counted.values()])
+            frames.append(shares_of(counts).assign(policy=policy))
+    columns = ["policy", "plugin", "point", "decisions", *_EFFECTS]
+    return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)
+
+
+def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:
+    """Select the rows of the user's ``own`` plugins, of the tie-break, and of the others that did anything."""
+    has_acted = (shares["rejected_some"] > 0) | (shares["tied"] < 1) | (shares["truncated"] > 0)
+    return shares[has_acted | shares["plugin"].isin(list(own)) | (shares["point"] == TIE_BREAK)]
+
+
+def share_texts(row: Mapping[Any, Any], effects: Iterable[str] = tuple(HEADINGS)) -> list[str]:
+    """Format a row's shares. A rare effect does not round to none."""
+    texts = []
+    for share in (row[effect] for effect in effects):
+        if pd.isna(share):
+            texts.append("")
+        elif 0 < share < 0.01:
+            texts.append("<1%")
+        else:
+            texts.append(f"{share:.0%}")
+    return texts
+
+
+def effect_warnings(results: Results) -> list[str]:
+    """Warn of each plugin of the user that had no effect in any run of a policy, or was often truncated."""
+    by_policy: dict[str, list[Run]] = {}
+    for run in results.finished:
+        if run.facts.get("own_plugins"):
+            by_policy.setdefault(run.axes["policy"], []).append(run)
+    warnings: dict[tuple[str, str], str] = {}
+    for policy, runs in by_policy.items():
+        own = {name: points for run in runs for name, points in run.facts["own_plugins"].items()}
+        explained = {name for run in runs for name in run.facts.get("warned_plugins", ())}
+        for key, text in warnings_of(effect_shares({policy: runs}), own, explained).items():
+            warnings.setdefault(key, f"{text} (under {policy})" if len(by_policy) > 1 else text)
+    return list(warnings.values())
+
+
+def warnings_of(
+    shares: pd.DataFrame, own: Mapping[str, Collection[str]], explained: Collection[str]
+) -> dict[tuple[str, str], str]:
+    """Judge the ``own`` plugins, by plugin and point. A lack of effect may be ``explained`` by another warning."""
+    warnings = {}
+    for row in shares.to_dict("records"):
+        name = row["plugin"]
+        if row["point"] not in own.get(name, ()) or row["decisions"] < _FEWEST_DECISIONS:
+            continue
+        had_effect = row["rejected_some"] > 0 or row["decided"] > 0
+        if name in explained and not had_effect:
+            continue
+        if row["truncated"] >= max(_OFTEN, _FEWEST_TRUNCATED / row["decisions"]):
+            warnings[name, row["point"]] = about_plugin(name, _truncation(row))
+        elif not had_effect:
+            warnings[name, row["point"]] = about_plugin(name, _no_effect(row))
+    return warnings
+
+
+def _truncation(row: Mapping[Any, Any]) -> str:
+    return (
+        f"scores are cut to whole numbers, which changed the node in {row['truncated']:.0%} of {row['decisions']:,} "
+        "sampled decisions. To let the smallest difference decide, declare normalizer = BestOnlyNormalizer(), "
+        "from ksched.framework"
+    )
+
+
+def _no_effect(row: Mapping[Any, Any]) -> str:
+    sample = f"in {row['decisions']:,} sampled decisions"
+    if row["point"] == "filter":
+        advice = "check its condition and its units: CPU is in millicores, and memory in bytes"
+        return f"{sample}, its filter rejected no node that the filters before it had kept; {advice}"
+    if row["tied"] == 1:
+        return f"{sample}, it gave all feasible nodes the same score; check that what it reads differs between nodes"
+    if row["outvoted"] > 0:
+        return f"{sample}, its score changed no choice, since the others outvoted it; raise its weight or its range"
+    return f"{sample}, its score changed no choice, since the others agreed with it; try it as the only score"

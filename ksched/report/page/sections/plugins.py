@@ -1,0 +1,31 @@
+"""The section on what each filter and score did."""
+
+from __future__ import annotations
+
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.plugin_effects import HEADINGS, effect_shares, share_texts, telling
+from ksched.report.page.tables import Cell, Matrix, Section
+
+_MOST_POLICIES = 12
+
+
+def plugins_section(comparison: Comparison, workload: str) -> Section | None:
+    """Tabulate the shares of the sampled decisions in which each plugin had an effect."""
+    runs = comparison.runs[workload]
+    shares = effect_shares(runs)
+    if not len(shares):
+        return None
+    own = {name for of_policy in runs.values() for name in of_policy[0].facts.get("own_plugins", ())}
+    tables = []
+    for policy in list(runs)[:_MOST_POLICIES]:
+        rows = []
+        for row in telling(shares[shares["policy"] == policy], own).to_dict("records"):
+            texts = [f"{row['decisions']:,}", *share_texts(row)]
+            rows.append((row["plugin"], [Cell(text) for text in texts]))
+        if rows:
+            tables.append(Matrix("", ["decisions", *HEADINGS.values()], rows, policy))
+    meaning = (
+        "Shares of a sample of decisions. A score decided if a losing node could have won without it, was outvoted if "
+        "it preferred another node, and was truncated if its exact values would have chosen another."
+    )
+    return Section("What each plugin did", [meaning], tables, data={"plugin_shares": shares})

@@ -1,0 +1,40 @@
+"""The table ``plugin_effects``: what the filters and scores of a run did, in a sample of its decisions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import pyarrow as pa
+
+from ksched.framework import Framework
+from ksched.framework.decide.effects import EffectCounter
+from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS
+
+_USUAL_SHARE = 1 / 200
+"""A counted decision takes none of the cheaper routes, and so costs several others."""
+_FEWEST_PODS = 32
+_LARGEST_SHARE = 1 / 2
+_SCHEMA = pa.schema(
+    dict.fromkeys(("profile", "plugin", "point"), pa.string())
+    | dict.fromkeys(("decisions", *FILTER_EFFECTS, *SCORE_EFFECTS), pa.int64())
+)
+
+
+def sampled_share(pods: int) -> float:
+    """Return the share of a run's pods whose decisions are counted."""
+    return min(max(_FEWEST_PODS / max(pods, 1), _USUAL_SHARE), _LARGEST_SHARE)
+
+
+def count_effects(frameworks: Iterable[Framework], share: float) -> None:
+    """Let some frameworks count what their plugins do for a share of the pods."""
+    for framework in frameworks:
+        framework.effects = EffectCounter(framework.deciding, framework.seed, share)
+
+
+def effects_table(frameworks: Sequence[Framework]) -> pa.Table:
+    """Tabulate the counts so far. Each of several schedulers has its own rows."""
+    rows = []
+    for framework in frameworks:
+        if framework.effects is not None:
+            rows += [row | {"profile": framework.profile.scheduler_name} for row in framework.effects.rows()]
+    return pa.Table.from_pylist(rows, _SCHEMA)
