@@ -21,6 +21,7 @@ PREFIX = "axis_"
 ADDED_COLUMNS = {
     "pods": ("job", "replica", "t_end_us", "t_stopped_us", "useful_s", "wasted_s"),
     "nodes": ("pool", "price"),
+    "recorded_groups": ("pool", "kept_nodes", "is_max_guessed", "order_lead_us"),
 }
 """Columns added to released tables. An axis of the same name keeps its name, and the column gives way."""
 _LISTED = 20

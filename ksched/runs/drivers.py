@@ -27,6 +27,7 @@ from ksched.runs.jobs.interruptions import PREEMPTION
 from ksched.runs.jobs.recovery import Recovery
 from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
+from ksched.runs.owner_scale import OwnerScales
 from ksched.runs.recorded_start import RecordedStart
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
@@ -167,6 +168,10 @@ class Timestamp(Driver):
         if self.options.get("start") == "recorded":
             self._start = RecordedStart(cluster.api, cluster.scheduler.cache.table)
         self._schedule_daemon_sets()
+        scales = OwnerScales(cluster.api.client("trace"), self._source.objects)
+        self._scales = scales if scales.is_needed else None
+        if self._scales is not None:
+            ledger.on_closed.append(self._scales.closed)
         if self.replay.awaited:
             ledger.on_closed.append(lambda arrival: self._dependencies.replica_ended(arrival.workload_id))
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
@@ -229,6 +234,8 @@ class Timestamp(Driver):
             self.recorder.pods.cut_off.update((arrival.workload, index) for index in arrival.indexes)
         if arrival.nodes and self._start is not None:
             self._start.expect(arrival)
+        if self._scales is not None:
+            self._scales.arrived(arrival)
         if self._rows is not None and self._rows.submit(arrival, proceeds):
             self._count_submission()
             return

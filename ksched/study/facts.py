@@ -54,7 +54,7 @@ class RecordMatch(NamedTuple):
 
 
 class Moves(NamedTuple):
-    """The moves per 100 pods of the policy under study and its rival, and the policy's usual time between moves."""
+    """The moves per 100 pods of the policy under study and its rival, and the time between the policy's rounds."""
 
     own: float
     rival: float

@@ -73,7 +73,8 @@ class FirstReplays:
         rivals = [replay for replay in replays if replay.run.axes["policy"] in study.movers]
         busiest = max((replay for replay in replays if replay.run.axes["policy"] in study.studied), key=_move_rate)
         _, times_us = _own_moves(busiest)
-        interval_s = float(np.median(np.diff(times_us, prepend=0))) / 1e6 if len(times_us) else math.inf
+        # Not every round of a policy moves a pod, so the short gaps tell how often it looks.
+        interval_s = float(np.quantile(np.diff(times_us, prepend=0), 0.1)) / 1e6 if len(times_us) else math.inf
         return Moves(_move_rate(busiest), max(map(_move_rate, rivals)), interval_s)
 
     def _record(self) -> RecordMatch:

@@ -17,7 +17,7 @@ _USAGE = pa.schema(
 )
 
 
-def _bound_at(pods: pa.Table) -> tuple[Array, Array]:
+def bound_at(pods: pa.Table) -> tuple[Array, Array]:
     """Mark the pods that had a recorded node, and return when they got it."""
     has_time = valid(pods, "t_sched") | valid(pods, "t_start")
     times = np.where(valid(pods, "t_sched"), column(pods, "t_sched"), column(pods, "t_start"))
@@ -28,7 +28,7 @@ def _bound_at(pods: pa.Table) -> tuple[Array, Array]:
 def start_nodes(trace: Trace) -> dict[tuple[int, int], str]:
     """Map each pod that was already on a node when the trace began, as (workload ID, index), to that node."""
     pods = trace.pods
-    is_bound, bound_us = _bound_at(pods)
+    is_bound, bound_us = bound_at(pods)
     is_running = is_bound & column(pods, "censor_left").astype(bool) & (bound_us <= first_submission(trace))
     rows = np.flatnonzero(is_running & ~daemon_rows(trace))
     if not len(rows):
@@ -58,7 +58,7 @@ def recorded_usage(trace: Trace) -> pa.Table | None:
     last_us = end_us - origin_us
     pools = NodePools(trace.tables())
     stays = [(life.row, False, life.begin_us, life.end_us or last_us) for life in node_lifetimes(trace)]
-    stays += [(row, True, begin - origin_us, end - origin_us) for row, begin, end in _busy_periods(trace, end_us)]
+    stays += [(row, True, begin - origin_us, end - origin_us) for row, begin, end in busy_periods(trace, end_us)]
     rows = []
     for number, in_use, begin_us, until_us in stays:
         node = pools.rows[number]
@@ -67,10 +67,10 @@ def recorded_usage(trace: Trace) -> pa.Table | None:
     return pa.Table.from_pylist(rows, _USAGE)
 
 
-def _busy_periods(trace: Trace, end_us: int) -> list[tuple[int, int, int]]:
+def busy_periods(trace: Trace, end_us: int) -> list[tuple[int, int, int]]:
     """List when each row of ``nodes`` had a pod other than a DaemonSet's."""
     pods = trace.pods
-    is_bound, bound_us = _bound_at(pods)
+    is_bound, bound_us = bound_at(pods)
     kept = is_bound & ~daemon_rows(trace)
     row_of = {node: row for row, node in enumerate(trace.nodes["node_id"].to_pylist())}
     nodes = np.array([row_of[node] for node in column(pods, "node_id")[kept].tolist()], dtype=np.int64)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import statistics
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import accumulate
 from typing import NamedTuple
 
@@ -15,11 +15,17 @@ import pyarrow as pa
 from ksched.objects.protection import AUTOSCALER_MARKS, REMOVAL_TAINTS, protecting_annotation
 from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, VIRTUAL_NODE, has_mark
 from ksched.traces.nodes import Lifetime, node_lifetimes, node_names, node_of_row
-from ksched.traces.pools import NodePools, Row
+from ksched.traces.pools import NodePools, Row, pool_label
+from ksched.traces.recorded_placement import bound_at, busy_periods
 from ksched.traces.recorded_schedule import is_as_recorded
 from ksched.traces.schema import Departure
 from ksched.traces.times import first_submission, last_time
-from ksched.traces.trace import Trace, per_trace
+from ksched.traces.trace import Array, Trace, column, per_trace
+
+_IDLE_US = 20 * 60 * 10**6
+"""By default, cluster-autoscaler pauses for ten minutes after a scale-up, and keeps an unneeded node for ten."""
+_PROVISION_US = 15 * 60 * 10**6
+"""Its default for the longest time that a new node may take."""
 
 
 class ScaledPool(NamedTuple):
@@ -31,7 +37,10 @@ class ScaledPool(NamedTuple):
         nodes: The names of its recorded nodes.
         machine: The row of a new node.
         sizes: Its number of nodes at the start, and after each change.
-        start_up_s: The median time for which a pod waited for a new node, if any did.
+        start_up_s: The median time for which the pod that caused an order waited for its place, if any did.
+        join_s: The part of that until the Node was created.
+        shows_minimum: Whether a node stayed empty for long while the pool had its least size.
+        shows_maximum: Whether one of its pods waited for long while it had its largest size.
     """
 
     name: str
@@ -40,6 +49,9 @@ class ScaledPool(NamedTuple):
     machine: Row
     sizes: list[int]
     start_up_s: float | None
+    join_s: float | None
+    shows_minimum: bool
+    shows_maximum: bool
 
 
 @per_trace
@@ -73,30 +85,34 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
     for life in node_lifetimes(trace):
         if not pools.is_tied[life.row] and _is_replaceable(trace, pools.rows[life.row]):
             members[int(pools.pool[life.row])].append(life)
+    start_ups_s = _medians(pools, "startUpSeconds")
+    joins_s = _medians(pools, "joinSeconds")
     scaled = []
     for number, lives in members.items():
         rows = [pools.rows[life.row] for life in lives]
         is_marked = any(row["node_id"] in _marks(trace) for row in rows)
-        sizes = _sizes(pools, lives)
+        sizes = list(_sizes(pools, lives).values())
         departures = {life.departure for life in lives if life.end_us is not None}
         # An upgrade also adds nodes for a while, but it drains the old ones.
         has_grown = sizes[-1] > sizes[0] or (max(sizes) > sizes[0] and Departure.DRAIN not in departures)
         if not (every or is_marked or has_grown or departures == {Departure.SCALE_DOWN}):
             continue
-        details = [json.loads(row["details"] or "{}") for row in rows]
-        delays = [own["startUpSeconds"] for own in details if "startUpSeconds" in own]
-        start_up_s = statistics.median_low(delays) if delays else None
+        label = pool_label(dict(rows[0]["labels"] or ()))
         zones = sorted({pools.zones[life.row] for life in lives})
         for zone in zones:
             in_zone = [life for life in lives if pools.zones[life.row] == zone]
             numbers = np.unique([life.row for life in in_zone])
+            history = _sizes(pools, in_zone)
             pool = ScaledPool(
                 name=pools.names[number],
                 zone=zone if len(zones) > 1 else "",
                 nodes=[name for row in numbers for name in node_names(pools.rows[row])],
                 machine=pools.new_node(numbers),
-                sizes=_sizes(pools, in_zone),
-                start_up_s=start_up_s,
+                sizes=list(history.values()),
+                start_up_s=start_ups_s.get(label, start_ups_s.get(None)),
+                join_s=joins_s.get(label, joins_s.get(None)),
+                shows_minimum=not every and _longest_at(history, min, _idle_periods(trace, in_zone)) > _IDLE_US,
+                shows_maximum=not every and _longest_at(history, max, _waits(trace, numbers)) > _PROVISION_US,
             )
             scaled.append(pool)
     return scaled
@@ -111,14 +127,81 @@ def _is_replaceable(trace: Trace, row: Row) -> bool:
     return protecting_annotation(node_of_row(trace, row, row["name"])) is None
 
 
-def _sizes(pools: NodePools, lives: Sequence[Lifetime]) -> list[int]:
+def _medians(pools: NodePools, detail: str) -> dict[str | None, float]:
+    """Return the median of a detail for each pool label, whatever the machine type, and under None for all nodes."""
+    samples: defaultdict[str | None, list[float]] = defaultdict(list)
+    for row in pools.rows:
+        if (value := json.loads(row["details"] or "{}").get(detail)) is not None:
+            for label in {pool_label(dict(row["labels"] or ())), None}:
+                samples[label].append(value)
+    return {label: statistics.median_low(values) for label, values in samples.items()}
+
+
+def _idle_periods(trace: Trace, lives: Sequence[Lifetime]) -> list[tuple[int, int]]:
+    """List when one of some nodes had no pod but those of DaemonSets, on the clock of a replay."""
+    busy = _busy_by_row(trace)
+    if not busy:  # the trace does not record the nodes of its pods
+        return []
+    last_us = _last_us(trace)
+    periods = []
+    for life in lives:
+        since_us = life.begin_us
+        for begin_us, end_us in busy.get(life.row, ()):
+            periods.append((since_us, begin_us))
+            since_us = max(since_us, end_us)
+        periods.append((since_us, life.end_us or last_us))
+    return periods
+
+
+@per_trace
+def _busy_by_row(trace: Trace) -> dict[int, list[tuple[int, int]]]:
+    if not is_as_recorded(trace):
+        return {}
+    origin_us = first_submission(trace)
+    periods: dict[int, list[tuple[int, int]]] = {}
+    for row, begin_us, end_us in busy_periods(trace, origin_us + _last_us(trace)):
+        periods.setdefault(row, []).append((begin_us - origin_us, end_us - origin_us))
+    return periods
+
+
+def _last_us(trace: Trace) -> int:
+    return (trace.manifest.t_end_us or last_time(trace.pods)) - first_submission(trace)
+
+
+def _waits(trace: Trace, rows: Array) -> list[tuple[int, int]]:
+    """List when the pods of some rows of ``nodes`` waited, on the clock of a replay."""
+    if not is_as_recorded(trace):
+        return []
+    is_bound, bound_us = bound_at(trace.pods)
+    is_own = is_bound & np.isin(column(trace.pods, "node_id"), column(trace.nodes, "node_id")[rows])
+    origin_us = first_submission(trace)
+    begins_us = column(trace.pods, "t_submit")[is_own] - origin_us
+    return list(zip(begins_us.tolist(), (bound_us[is_own] - origin_us).tolist(), strict=True))
+
+
+def _longest_at(
+    sizes: Mapping[int, int], extreme: Callable[[Iterable[int]], int], periods: Sequence[tuple[int, int]]
+) -> float:
+    """Return the most time that any of some periods spent at the least or largest of the ``sizes``."""
+    if not periods:
+        return 0
+    begins, ends = np.array(periods).T
+    times = np.array([*sizes, max(*sizes, ends.max()) + 1])
+    is_extreme = np.array(list(sizes.values())) == extreme(sizes.values())
+    elapsed = np.concatenate([[0], np.cumsum(np.diff(times) * is_extreme)])
+    return float((np.interp(ends, times, elapsed) - np.interp(begins, times, elapsed)).max())
+
+
+def _sizes(pools: NodePools, lives: Sequence[Lifetime]) -> dict[int, int]:
+    """Return the number of nodes from each time on."""
     steps = Counter({0: 0})
     for life in lives:
         count = pools.rows[life.row]["count"]
         steps[life.begin_us] += count
         if life.end_us is not None:
             steps[life.end_us] -= count
-    return list(accumulate(step for _, step in sorted(steps.items())))
+    times = sorted(steps)
+    return dict(zip(times, accumulate(steps[time] for time in times), strict=True))
 
 
 def recorded_nodes(trace: Trace) -> pa.Table | None:
@@ -128,7 +211,7 @@ def recorded_nodes(trace: Trace) -> pa.Table | None:
     lives = node_lifetimes(trace)
     if not (recorded_autoscaler(trace) or any(life.begin_us or life.end_us for life in lives)):
         return None
-    last_us = (trace.manifest.t_end_us or last_time(trace.pods)) - first_submission(trace)
+    last_us = _last_us(trace)
     nodes = trace.nodes.select(["name", "count"]).to_pylist()
     rows = []
     if is_as_recorded(trace):

@@ -220,7 +220,8 @@ NODES = TableSchema(
             "JSON object for a Kubernetes node: `hostname` (the label, if it is not the name), `gpuResource`, "
             "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
             "`deviceKinds` (equal for equal devices), `unmodelled` (a constraint that the import dropped), "
-            "`startUpSeconds` (how long a pod waited for it) and `departure` (how it leaves at `t_remove`: `crash`, "
+            "`joinSeconds` and `startUpSeconds` (how long a pod waited for its creation, and for a place on it), "
+            "and `departure` (how it leaves at `t_remove`: `crash`, "
             "which is the default, `drain`, `consolidation` or `scale-down`).",
         ),
         Column("price", F64, "Price of one node; null: unknown.", "currency per hour", minimum=0),

@@ -39,7 +39,7 @@ class Recording:
             "LISTED", 0, {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
         )
 
-    def pod(self, name, node, begin, end=None, *, cpu=1, service=None, kind="ReplicaSet", edit=None):
+    def pod(self, name, node, begin, end=None, *, cpu=1, service=None, kind="ReplicaSet", edit=None, wait=0):
         """Add a service's replica, or a Job's or bare pod that completes. A negative begin precedes the recording."""
         metadata = {"name": name, "namespace": "shop", "uid": name, "creationTimestamp": stamp(begin)}
         if service:
@@ -57,9 +57,9 @@ class Recording:
         if begin >= 0:
             self.add("ADDED", begin, pod)
         spec["nodeName"] = node
-        bound = {"type": "PodScheduled", "status": "True", "lastTransitionTime": stamp(begin)}
+        bound = {"type": "PodScheduled", "status": "True", "lastTransitionTime": stamp(begin + wait)}
         pod["status"] = {"phase": "Running", "conditions": [bound]}
-        self.add("MODIFIED" if begin >= 0 else "LISTED", max(begin, 0), pod)
+        self.add("MODIFIED" if begin >= 0 else "LISTED", max(begin + wait, 0), pod)
         if end is not None and service:
             self.add("DELETED", end, pod)
         elif end is not None:

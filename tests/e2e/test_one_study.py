@@ -129,7 +129,7 @@ def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_p
 
     pytest.importorskip("optuna")
     policy["args"]["Keep"]["spare"] = "${spare}"
-    train = {"trace": {"early": {"path": trace, "edit": {"to": "2h"}}}}
+    train = {"trace": {"later": {"path": trace, "edit": {"from": "3m"}}}}
     study["tune"] = {"arguments": {"spare": [4000]}, "goal": answer.column.metric, "train": train, "trials": 1}
     Path("study.yaml").write_text(yaml.safe_dump(study))
     tuned = ksched.tune("study.yaml", "out", jobs=1)

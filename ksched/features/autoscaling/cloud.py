@@ -51,6 +51,8 @@ class Cloud:
         """All machines ever ordered, in order."""
         self.present: dict[str, Machine] = {}
         """Machines ordered and not yet returned, by name."""
+        self.kept_by_minimum: dict[str, set[str]] = {}
+        """By group, the unneeded nodes that its minimum has kept."""
         self.changed: Callable[[], object] = lambda: None
         self._kernel = kernel
         self._nodes = port.objects

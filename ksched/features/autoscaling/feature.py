@@ -18,7 +18,13 @@ from ksched.features.autoscaling.cloud import GROUP_LABEL, Cloud
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, DeschedulerProfile
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.options import AutoscalingOptions, NodeGroup
-from ksched.features.autoscaling.recorded import recorded_groups, resubmitting_bare_pods, starting_on, without_nodes
+from ksched.features.autoscaling.recorded import (
+    groups_table,
+    recorded_groups,
+    resubmitting_bare_pods,
+    starting_on,
+    without_nodes,
+)
 from ksched.framework.configure.registry import STRATEGIES, PluginClass, find
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.strategy_args import StrategyArgs
@@ -271,9 +277,8 @@ class AutoscalingFeature(Feature[AutoscalingOptions]):
         if self.options.groups:
             tables["node_costs"] = node_costs(self.components.cloud, end_ns)
         if self._pools:
-            groups = self.options.groups
-            rows = [{"group": name, **groups[name].model_dump(include={"min", "max", "start"})} for name in self._pools]
-            tables["recorded_groups"] = pa.Table.from_pylist(rows)
+            kept = self.components.cloud.kept_by_minimum
+            tables["recorded_groups"] = groups_table(self.setup.trace(), self.options, self._pools, kept)
         return tables
 
 

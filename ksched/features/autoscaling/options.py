@@ -87,8 +87,12 @@ class NodeGroup(Options):
 class GroupOverrides(Options):
     """Settings of a recorded group that its history cannot show."""
 
-    min: NonNegativeInt | None = Field(None, le=limits.NODES.maximum, description="default: its least recorded size")
-    max: NonNegativeInt | None = Field(None, description="default: its largest recorded size")
+    min: NonNegativeInt | None = Field(
+        None, le=limits.NODES.maximum, description="default: 0, unless the history shows a minimum"
+    )
+    max: NonNegativeInt | None = Field(
+        None, description="default: none, unless the history shows a maximum or no autoscaler"
+    )
     price: NonNegativeFloat | None = Field(None, description="price per node-hour; default: that of its nodes, or 0")
     start_up: Delay | None = Field(None, description="default: estimated from the waits of pods for its new nodes")
 

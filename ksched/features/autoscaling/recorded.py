@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+import pyarrow as pa
+
+from ksched.common import limits
 from ksched.errors import InputError
 from ksched.features.autoscaling.cluster_autoscaler.options import GPU_POD_BUFFER, POD_BUFFER, ClusterAutoscalerOptions
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
@@ -22,6 +25,7 @@ from ksched.traces.pod_templates import with_pods
 from ksched.traces.replay import Arrival, Replay
 from ksched.traces.scaled_pools import ScaledPool, recorded_autoscaler, scaled_pools
 
+UNBOUNDED = limits.NODES.maximum
 _LONGEST_NAME = 50
 """A node's name, which adds a number, must fit a label."""
 
@@ -54,17 +58,20 @@ def recorded_groups(trace: Trace, options: AutoscalingOptions, where: Callable[.
             hint = f"the recorded groups are {', '.join(pools)}"
             raise InputError(f"there is no recorded group {name!r}", where=where("overrides", name), hint=hint)
     is_karpenter = recorded_autoscaler(whole) == "karpenter"
+    scaler = options.scaler or (KarpenterOptions() if is_karpenter else ClusterAutoscalerOptions())
+    has_bounds = not (is_karpenter or isinstance(scaler, KarpenterOptions))
     present = {node.name for node in cluster_nodes(trace)}
     groups = {}
     successors: dict[str, str] = {}
     for name, pool in pools.items():
         first_nodes = [node for node in pool.nodes if node in present]
         overrides = options.overrides.get(name, GroupOverrides())
-        least = 0 if is_karpenter or is_fixed else min(pool.sizes)
-        groups[name] = _group(pool, overrides, least, len(first_nodes), is_karpenter=is_karpenter)
+        # Recorded sizes are outcomes of the recorded policy. They are bounds only where the autoscaler stopped at them.
+        least = min(pool.sizes) if has_bounds and pool.shows_minimum else 0
+        most = max(pool.sizes) if is_fixed or (has_bounds and pool.shows_maximum) else UNBOUNDED
+        groups[name] = _group(pool, overrides, (least, most), len(first_nodes), is_karpenter=is_karpenter)
         successors |= {node: f"{name}-{number}" for number, node in enumerate(first_nodes)}
     groups |= options.groups
-    scaler = options.scaler or (KarpenterOptions() if is_karpenter else ClusterAutoscalerOptions())
     try:
         scaler.check_groups(groups)
     except ValueError as error:
@@ -94,10 +101,13 @@ def _size(pool: ScaledPool) -> tuple[int, float, int]:
     return pool.machine["gpu_count"], pool.machine["cpu_milli"], pool.machine["memory_b"] or 0
 
 
-def _group(pool: ScaledPool, overrides: GroupOverrides, least: int, at_start: int, *, is_karpenter: bool) -> NodeGroup:
-    """Build a group. The recorded sizes give way to the bounds that the user sets."""
+def _group(
+    pool: ScaledPool, overrides: GroupOverrides, bounds: tuple[int, int], at_start: int, *, is_karpenter: bool
+) -> NodeGroup:
+    """Build a group. The guessed ``bounds`` give way to those that the user sets."""
+    least, most = bounds
     fields: dict[str, Any] = {key: value for key, value in overrides if value is not None}
-    fields.setdefault("max", max(*pool.sizes, fields.get("min", 0)))
+    fields.setdefault("max", max(most, fields.get("min", 0)))
     fields.setdefault("min", min(least, fields["max"]))
     fields.setdefault("price", pool.machine["price"] or 0.0)
     if pool.start_up_s is not None:
@@ -113,6 +123,25 @@ def _reaction_time(pool: ScaledPool, *, is_karpenter: bool) -> int:
         return KarpenterOptions().batch_idle_duration
     buffer = GPU_POD_BUFFER if pool.machine["gpu_count"] else POD_BUFFER
     return buffer + ClusterAutoscalerOptions().scan_interval // 2
+
+
+def groups_table(
+    trace: Trace, options: AutoscalingOptions, pools: Mapping[str, ScaledPool], kept: Mapping[str, Collection[str]]
+) -> pa.Table:
+    """Build the table ``recorded_groups``. ``kept`` has the nodes that each group's minimum has kept."""
+    is_karpenter = recorded_autoscaler(trace.whole or trace) == "karpenter"
+    rows = []
+    for name, pool in pools.items():
+        group = options.groups[name]
+        overrides = options.overrides.get(name, GroupOverrides())
+        lead = round((pool.join_s or 0) * SECOND) - _reaction_time(pool, is_karpenter=is_karpenter)
+        guesses = {
+            "kept_nodes": len(kept.get(name, ())) if overrides.min is None else 0,
+            "is_max_guessed": int(overrides.max is None and group.max != UNBOUNDED),
+            "order_lead_us": max(lead, 0) // 1000,
+        }
+        rows.append({"group": name, **group.model_dump(include={"min", "max", "start"}), "pool": pool.name, **guesses})
+    return pa.Table.from_pylist(rows)
 
 
 def without_nodes(source: Source, names: Container[str]) -> Source:

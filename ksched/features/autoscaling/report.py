@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 import pandas as pd
 
 from ksched.accounting import states
+from ksched.common import limits
 from ksched.common.nouns import first_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.occupancy import measured_us
@@ -112,10 +113,16 @@ def explanation(comparison: Comparison) -> list[str]:
 
 def _derived_groups(runs: Mapping[str, Sequence[RunTables]]) -> str:
     """Name the groups with their bounds, unless these differ between the policies."""
-    tables = [table for own in runs.values() if (table := own[0].optional("recorded_groups")) is not None]
+    columns = ["group", "min", "max"]
+    tables = [table[columns] for own in runs.values() if (table := own[0].optional("recorded_groups")) is not None]
     if not tables or not all(table.equals(tables[0]) for table in tables):
         return ""
-    groups = [f"{row['group']} ({row['min']} to {row['max']} nodes)" for row in tables[0].to_dict("records")]
+    groups = []
+    for name, least, most in tables[0].itertuples(index=False):
+        if most < limits.NODES.maximum:
+            groups.append(f"{name} ({least} to {most} nodes)")
+        else:
+            groups.append(f"{name} (at least {least})" if least else name)
     return f"Groups derived from the trace: {first_of(groups, _MOST_NAMES)}."
 
 

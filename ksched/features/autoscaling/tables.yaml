@@ -12,5 +12,9 @@ recorded:
     columns:
       group: [text, "Name."]
       min: [integer, "Its minimum size.", nodes]
-      max: [integer, "Its maximum size.", nodes]
+      max: [integer, "Its maximum size; 1,000,000 if it has none.", nodes]
       start: [integer, "Its initial size.", nodes]
+      pool: [text, "The recorded pool that it replaces."]
+      kept_nodes: [integer, "The unneeded nodes that a guessed minimum kept from being removed.", nodes]
+      is_max_guessed: [integer, "1 if the maximum is its largest recorded size, otherwise 0."]
+      order_lead_us: [time, "How long before their creation the recorded nodes were probably ordered, and so billed."]

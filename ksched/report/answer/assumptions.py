@@ -12,6 +12,7 @@ from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import count_suspensions
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
+from ksched.report.answer.guessed_bounds import binding_bounds
 from ksched.report.answer.record import Assumptions, Column, Finding, Mismatch
 from ksched.report.data.nodes_in_use import last_arrival_us
 from ksched.report.data.results import Run
@@ -24,10 +25,12 @@ _NOTICEABLE_SHARE = 0.1
 
 def assumptions_of(comparison: Comparison, column: Column, findings: Sequence[Finding]) -> Assumptions:
     """Gather the assumptions of an answer in one metric."""
+    scaled = {run.run_id: run for run in _all_runs(comparison) if "recorded_groups" in run.counts}
     assumptions = Assumptions(
         foresight=foresight(comparison.results),
         suspension_costs_s=_suspension_costs_s(comparison),
         mismatches=tuple(_mismatches(comparison, findings)),
+        guessed_bounds=binding_bounds(comparison.tables(run).replay for run in scaled.values()),
         cell_nodes=_cell_nodes(comparison),
     )
     if comparison.question.topic is SNAPSHOT:

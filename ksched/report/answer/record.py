@@ -188,6 +188,15 @@ class Mismatch(NamedTuple):
     rival: str | None
 
 
+@dataclass(frozen=True, order=True)
+class GuessedBound:
+    """The ``key`` "min" or "max" of a node group, which was derived from the trace."""
+
+    group: str
+    key: str
+    nodes: int
+
+
 @dataclass(frozen=True)
 class Assumptions:
     """What the runs took for granted.
@@ -208,6 +217,7 @@ class Assumptions:
         window_s: The time until the last arrival, if the metric covers only that and the run lasts much longer.
         adds_autoscaler: Whether the replays have node groups, although the nodes of the recorded cluster never changed.
         unscaled_s: The time until the last arrival, if the autoscaler removed no node in it under any policy.
+        guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
     """
 
     foresight: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -225,6 +235,7 @@ class Assumptions:
     window_s: float = 0.0
     adds_autoscaler: bool = False
     unscaled_s: float = 0.0
+    guessed_bounds: tuple[GuessedBound, ...] = ()
 
 
 class Obstacle(Enum):

@@ -469,6 +469,20 @@ def _lasting_change(answer: Answer) -> Iterator[Sentence]:
         yield Advised(f"Separate periods share no decision, so they cannot see a {kind} that builds up", methods)
 
 
+def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
+    for key, bound, effect in (("min", "minimum", "kept unneeded nodes"), ("max", "maximum", "delayed pods")):
+        binding = [one for one in answer.assumptions.guessed_bounds if one.key == key]
+        if not binding:
+            continue
+        first, *others = binding
+        groups = f"{first.group} ({count(first.nodes, 'node')})"
+        if others:
+            groups += f" and of {count(len(others), 'other group')}"
+        yield Advised(
+            f"The guessed {bound} of {groups} {effect}", f"`autoscaling.overrides.{first.group}.{key}` sets it"
+        )
+
+
 def assumed(answer: Answer) -> Iterator[Sentence]:
     """State the assumptions that a result rests on."""
     assumptions = answer.assumptions
@@ -494,6 +508,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
         yield Advised(
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
+    yield from _guessed_bounds(answer)
     yield from foresight(assumptions.foresight)
     if any(assumptions.suspension_costs_s):
         yield f"A suspension costs {' or '.join(f'{cost_s:g} s' for cost_s in assumptions.suspension_costs_s)}."

@@ -77,7 +77,13 @@ def recorded(replay: RunTables, is_in_use: bool) -> pd.DataFrame | None:
     usage = replay.optional("recorded_usage")
     if usage is None:
         return None
-    return usage[usage["in_use"] == is_in_use].rename(columns={"t_from_us": "begin", "t_to_us": "end"})
+    periods = usage[usage["in_use"] == is_in_use].rename(columns={"t_from_us": "begin", "t_to_us": "end"})
+    groups = replay.optional("recorded_groups")
+    if is_in_use or groups is None or "order_lead_us" not in groups:
+        return periods
+    # A replay bills a machine from its order, but a record shows only when its Node was created.
+    leads_us = periods["pool"].astype(str).map(dict(zip(groups["pool"], groups["order_lead_us"], strict=True)))
+    return periods.assign(begin=(periods["begin"] - leads_us.fillna(0).astype("int64")).clip(lower=0))
 
 
 def weighed(periods: pd.DataFrame, weight: str) -> Steps | None:

@@ -361,7 +361,7 @@ class _Builder:
         return found
 
     def _owners(self) -> Iterator[Json]:
-        """Yield the owners of the services' pods, each with the most replicas that it had at a time."""
+        """Yield the owners of the services' pods, each with its most replicas. A timed replay scales them."""
         groups: defaultdict[tuple[str, str, str], list[RecordedPod]] = defaultdict(list)
         for pod in self._pods:
             if (kind := self._owner(pod)) in SERVICE_OWNERS:

@@ -97,13 +97,17 @@ class NodeLife:
             return Departure.DRAIN
         return Departure.SCALE_DOWN
 
-    def start_up_s(self) -> float | None:
-        """Estimate how long the node took to provide: the wait of the first pod that had been waiting for it."""
-        waited = [(pod.start, pod.submit) for pod in self._pods if pod.start and pod.submit < self._begin]
-        if not waited:
-            return None
-        start, submit = min(waited)
-        return start - submit if start - submit <= _PROVISION_S else None
+    def provisioning(self) -> Json:
+        """Return the details that say how long the pod which caused the order waited for the Node, and for its place.
+
+        That is the pod which waited longest: later ones came while the machine was starting.
+        """
+        waits = [(pod.submit, pod.start) for pod in self._pods if pod.start and pod.submit < self._begin]
+        waits = [(submit, start) for submit, start in waits if start - submit <= _PROVISION_S]
+        if not waits:
+            return {}
+        submit, start = min(waits)
+        return {"joinSeconds": round(self._begin - submit), "startUpSeconds": round(start - submit)}
 
     def _periods(self, keys: Collection[str]) -> list[_Period]:
         """List the periods in which the node had one of these taints."""

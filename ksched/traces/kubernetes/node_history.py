@@ -95,8 +95,8 @@ class NodeHistory:
             if not node.is_there:
                 times["leave"] = node.steps[-1]
                 record.node_details[name]["departure"] = lives[-1].departure().value
-            if (start_up_s := lives[0].start_up_s()) is not None:
-                record.node_details[name]["startUpSeconds"] = round(start_up_s)
+            if provisioning := lives[0].provisioning():
+                record.node_details[name].update(provisioning)
             nodes.append((states[0], times))
             events += [{"node": name, **event} for event in _node_events(node, states, lives)]
         events.sort(key=lambda event: event["time"])

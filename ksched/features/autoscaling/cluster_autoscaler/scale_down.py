@@ -263,7 +263,10 @@ class ScaleDown:
                 break
             if drain and sum(self.going.values()) >= options.max_drain_parallelism:
                 break
-            if self._cloud.spare(group) <= leaving[group] or any(self._with_verdict(name, Drainability.WAITS)):
+            if self._cloud.spare(group) <= leaving[group]:
+                self._cloud.kept_by_minimum.setdefault(group, set()).add(name)
+                continue
+            if any(self._with_verdict(name, Drainability.WAITS)):
                 continue
             leaving[group] += 1
             self.going[name] = drain
