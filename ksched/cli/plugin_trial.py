@@ -51,7 +51,8 @@ def print_trial(spec: RunSpec, name: str, trace: Path) -> None:
     out.print(_table(shown[shown["point"] != "filter"], "score", SCORE_EFFECTS))
     if trial.example is not None:
         out.print("\nOne of these decisions:")
-        print_explanation(trial.example, frozenset(trial.example.nodes), limit=_SHOWN_NODES, seed=None)
+        best = [candidate.node for candidate in trial.example.decision.top][:_SHOWN_NODES]
+        print_explanation(trial.example, frozenset(best), limit=_SHOWN_NODES, seed=None)
     for warning in warnings_of(shares, trial.own_points, trial.warned).values():
         sys.stderr.write(f"warning: {warning}\n")
     out.print("\nThe first pods cannot show whether a policy is better; `ksched compare` tests that.", soft_wrap=True)

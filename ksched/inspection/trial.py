@@ -40,7 +40,7 @@ class _CountingSession(RunSession):
     def trial(self) -> Trial:
         simulation = self._simulation
         count_effects(simulation.frameworks(), share=1)
-        pods = set()
+        pods: set[str | None] = set()
         example = None
         for step in range(1, _MOST_ATTEMPTS + 1):
             if self.over or len(pods) == _PODS:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -124,7 +124,7 @@ def run_experiment(
         purpose = purpose_of(Path(experiment))
     planner = Planner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
     options: dict[str, Any] = {"executor": executor, "progress": progress, "profile_plugins": profile_plugins}
-    run = partial(run_plan, output=output, jobs=jobs, **options)
+    run: Callable[..., Sweep] = partial(run_plan, output=output, jobs=jobs, **options)
     planner.settle(partial(run, find_divergences=False))
     sweep = planner.finish(run(planner.plan(only)))
     warn_of_private_changes(sweep)

@@ -246,7 +246,7 @@ class _WatchedColumn(np.ndarray[Any, Any]):
         result = super().__array_function__(function, types, args, kwargs)
         return np.asarray(result) if isinstance(result, _WatchedColumn) else result
 
-    def __array_wrap__(self, array: Any, *_: Any) -> Any:  # type: ignore[override]
+    def __array_wrap__(self, array: Any, *_: Any) -> Any:
         return np.asarray(array)[()]
 
     def __repr__(self) -> str:

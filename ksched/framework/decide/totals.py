@@ -297,6 +297,13 @@ class _StateScores:
         self.listed = np.zeros(len(is_listed), dtype=np.int8)
         self.listed[scored] = part.of(scored)
 
+    @property
+    def constant(self) -> None:
+        return None
+
+    def of(self, rows: IntArray) -> AnyArray:
+        return np.fromiter(self.of_few(rows.tolist()), np.int64, len(rows))
+
     def of_few(self, rows: list[int]) -> Iterable[int]:
         is_listed, listed = self._is_listed, self.listed.item
         memoised = iter(self._column.results_of_few([row for row in rows if not is_listed[row]]))
