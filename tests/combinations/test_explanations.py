@@ -60,7 +60,9 @@ def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
         except InputError as error:
             pytest.skip(f"refused: {error}")
         assert not sweep.result.failed
-        comparison = ksched.compare(sweep.results)
+        # A filled cluster has no times to ask for.
+        primary = ["idle_final.cpu"] if scenario.replay.get("mode") == "inflate" else None
+        comparison = ksched.compare(sweep.results, primary=primary)
     (workload,) = comparison.workloads
     causes = comparison.causes("rival", workload)
     for metric in SPLIT:

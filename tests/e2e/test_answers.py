@@ -52,7 +52,7 @@ def bursts(days=2):
 
 def test_a_headline_with_every_cost_has_at_most_sixty_words():
     seeds = np.arange(8) / 100
-    base = {group[0]: 10 + seeds for group in COSTS} | {"nodes_in_use_mean": 30 + seeds}
+    base = {group[0]: 10 + seeds for group in COSTS} | {"nodes_in_use_mean": 30 + seeds, "lost_pods": 15 + seeds}
     mine = {name: 2 * values for name, values in base.items()}
     mine |= {"nodes_in_use_mean": 20 - seeds, "preferences_met": 5 + seeds}
     values = {"MostAllocated": {"nodes_in_use_mean": 0} | base, "mine": {"nodes_in_use_mean": 0} | mine}
@@ -212,3 +212,11 @@ def test_the_main_table_shows_a_cost_that_would_round_to_nothing():
     comparison = invented({"MostAllocated": base, "mine": mine}, primary=["nodes_in_use_mean"])
     (cost,) = comparison.answer.findings[0].costs
     assert column_scale(comparison, [cost.column], comparison.workloads).value(cost.value) == "20.004 s"
+
+
+@pytest.mark.parametrize(("asked", "cost"), [("nodes_in_use_mean", "moved_pods_in_window"), ("makespan", "moved_pods")])
+def test_a_saving_is_set_against_the_moves_of_its_window(asked, cost):
+    mine = {asked: [20], "lost_pods": [9], "moved_pods": [9], "moved_pods_in_window": [7]}
+    base = {name: [0] for name in mine} | {asked: [30]}
+    (finding,) = invented({"base": base, "mine": mine}, primary=[asked]).answer.findings
+    assert [one.metric.name for one in finding.costs] == [cost]

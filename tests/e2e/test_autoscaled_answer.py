@@ -113,9 +113,9 @@ def test_launches_and_marks_are_not_input(is_stored, tmp_path):
 def test_an_autoscaler_keeps_the_recorded_start(tmp_path):
     recording = Recording()
     for number in range(3):
-        recording.node(f"node-{number}")
-        recording.pod(f"web-{number}", f"node-{number}", -5, service="web")
-    recording.pod("job", "node-0", 0.02, 0.04)
+        recording.node(f"ip-{number + 7}")  # unlike the names of a group's machines
+        recording.pod(f"web-{number}", f"ip-{number + 7}", -5, service=f"web{number}")
+    recording.pod("job", "ip-7", 0.02, 0.04)
     keys = {"replay": {"start": "recorded"}, "autoscaling": {"recorded": True}}
     result = ksched.evaluate({"packed": "MostAllocated"}, recording.trace(tmp_path, 0.1), **keys, **QUIET)
     assert result.summary("nodes_in_use_mean").iloc[0, 0] == 3
@@ -135,3 +135,10 @@ def test_the_summary_keeps_a_replay_apart_from_its_periods():
     row = comparison.summary().query("metric == 'submitted_jobs'").iloc[0]
     assert row[["n", "min", "mean", "max"]].tolist() == [1, 120, 120, 120]
     assert row[["replicate_n", "replicate_mean"]].tolist() == [2, 60]
+
+
+@pytest.mark.parametrize("replicates", [{"separate_periods": 2}, {"periods": 2}, {"draws": 2}])
+def test_replicates_keep_the_bill_of_a_batch(replicates):
+    result = evaluate(jobs_of(range(40), 3600, cpu=0.1), cloud(3), {"packed": "MostAllocated"}, replicates=replicates)
+    hourly, bill = result.summary(["cost_provisioned", "cost"]).iloc[0]
+    assert hourly == pytest.approx(bill * 3600 / 3639)

@@ -360,7 +360,7 @@ class Comparison:
 
 def _spread(values: pd.DataFrame) -> pd.DataFrame:
     grouped = values.dropna(subset=["value"]).groupby(KEYS, sort=False)["value"]
-    return grouped.agg(n="count", mean="mean", sd="std", min="min", max="max")
+    return grouped.agg(["count", "mean", "std", "min", "max"]).rename(columns={"count": "n", "std": "sd"})
 
 
 def compare(
