@@ -1,17 +1,13 @@
 """Measure how often a sweep of ten variants names a winner: if all are equally good, and if one is better.
 
-    python -m tests.benchmarks.sweep_rates METHOD SAMPLES [--jobs N]
+    python -m tests.benchmarks.sweep_rates
 
-It needs KTH under KSCHED_DATA. Each sample of jobs is replayed once under twelve twins, which differ
-only in their coins, and under two better policies. Sweeps are drawn from that pool: a twin as the baseline, and ten
-others as the variants. To measure the power, a better policy replaces one of these.
-
-The twins for ``periods`` start jobs in a random order, and are judged by the mean wait. The others put a job on any
-busy node, and are judged by the nodes in use. A better policy takes the shortest job or the fullest node, half of the
-time or always. Cells are independent, so there a sweep takes 8 of 16, and draws its twins anew in each.
+It needs KTH under KSCHED_DATA. Sixteen cells of its jobs are replayed once under twelve twins, which put a job on any
+busy node and differ only in their coins, and under two better policies, which take the fullest node half of the time or
+always. A sweep draws eight cells, and in each a twin as the baseline and ten others as the variants. To measure the
+power, a better policy replaces one of these.
 """
 
-import argparse
 import warnings
 import zlib
 
@@ -26,7 +22,6 @@ from ksched.report.analysis.estimates import estimate
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.variants import PairedTest, corrected_p
 from ksched.report.metrics.registry import all_metrics
-from tests.benchmarks.period_rates import coin_trace
 from tests.benchmarks.separate_period_rates import has_verdict
 from tests.benchmarks.verdict_rates import job_table
 
@@ -34,7 +29,7 @@ TWINS = [f"twin-{number}" for number in range(12)]
 BETTER = {"half": 0.5, "always": 1.0}
 VARIANTS = 10
 POOLED = 16
-REPLICATES = {"separate_periods": 8, "periods": 12, "draws": 6}
+JOBS_PER_CELL = 150
 SWEEPS = 500
 BUSY_NODES = 5
 CORES = 16
@@ -59,44 +54,23 @@ class AnyNode:
         return np.where(is_busy, 1 + random.random(len(nodes)), -nodes.name_ranks / nodes.total_nodes)
 
 
-class AnyOrder:
-    name = "AnyOrder"
-
-    def __init__(self, salt=0, skill=0.0):
-        self.salt, self.skill = salt, skill
-
-    def plan_jobs(self, plan, jobs, nodes):
-        plan.fill(np.argsort(list(map(self._length, jobs.name, jobs.estimate_s)), kind="stable"))
-
-    def _length(self, name, run_s):
-        random = coins(self.salt, name)
-        return run_s if random.random() < self.skill else 10 ** random.uniform(1, 4)
-
-
 class Pool:
-    """The measured replays of one sample under all policies."""
+    """The nodes in use in each cell under all policies."""
 
-    def __init__(self, method, trace, random):
-        plugin = AnyOrder if method == "periods" else AnyNode
-        self.metric = all_metrics()["job_wait_mean" if method == "periods" else "nodes_in_use_mean"]
+    def __init__(self, trace, random):
+        self.metric = all_metrics()["nodes_in_use_mean"]
         policies = {}
         for name, skill in (dict.fromkeys(TWINS, 0.0) | BETTER).items():
-            policy = {"plugins": [plugin], "score": {"FirstFit": 1}} if method == "periods" else {"score": {plugin: 1}}
-            policies[name] = policy | {"args": {plugin.name: {"salt": int(random.integers(2**31)), "skill": skill}}}
-        keys = {"replicates": {method: REPLICATES.get(method, POOLED)}}
-        replay = {"decisions": "none", "expand": "pods", "estimates": "run-time"}
-        results = ksched.evaluate(policies, trace, replay=replay, jobs=1, progress=False, **keys).sweep.own_results()
-        self.grids = {name: Grid(results, {"policy": name}) for name in TWINS}
-        self.collected = {}
-        for name, grid in self.grids.items():
-            # Only the jobs that two policies have in common depend on the baseline.
-            shared = None if self.metric.common else self.collected.get(TWINS[0])
-            self.collected[name] = shared or collect(grid, {self.metric.name: self.metric}, diagnose=False)
-        [self.workload] = grid.workloads
-        measured = self.collected[TWINS[0]].values
+            arguments = {"salt": int(random.integers(2**31)), "skill": skill}
+            policies[name] = {"score": {AnyNode: 1}, "args": {AnyNode.name: arguments}}
+        keys = {"replicates": {"cells": POOLED}, "replay": {"decisions": "none", "expand": "pods"}}
+        results = ksched.evaluate(policies, trace, jobs=1, progress=False, **keys).sweep.own_results()
+        self.grid = Grid(results, {"policy": TWINS[0]})
+        self.collected = collect(self.grid, {self.metric.name: self.metric}, diagnose=False)
+        [self.workload] = self.grid.workloads
         rows = [
-            [measured[self.workload, pair, name][self.metric.name].get("", np.nan) for name in policies]
-            for pair, _ in grid.of(self.workload)
+            [self.collected.values[self.workload, cell, name][self.metric.name][""] for name in policies]
+            for cell, _ in self.grid.of(self.workload)
         ]
         self.values = pd.DataFrame(rows, columns=list(policies))
 
@@ -107,9 +81,7 @@ class Pool:
         for name in [*variants, *BETTER]:
             pairs = values[[name, baseline]]
             key = (name, self.workload, self.metric.name, "")
-            estimates[name] = estimate(
-                self.grids[baseline], self.collected[baseline], self.metric, key, *pairs.values.T
-            )
+            estimates[name] = estimate(self.grid, self.collected, self.metric, key, *pairs.values.T)
             tests[name] = PairedTest(estimates[name].typical, pairs)
         winners = {name for name, change in estimates.items() if has_verdict(change) and change.found.difference < 0}
 
@@ -126,46 +98,25 @@ class Pool:
         return row
 
 
-def sample(method, count, random):
+def sample(random):
     jobs = job_table(ksched.load_trace("swf:KTH-SP2-1996-2.1-cln"))[["submit", "run", "cpu"]]
-    if method == "periods":
-        jobs = jobs.query("cpu <= 4 and run <= 14400").sample(count, random_state=random).sort_values("submit")
-        return coin_trace(with_demand(jobs, 2.8), 4, 0.7, random, by_hour=False)
-    cells = POOLED if method == "cells" else 1
-    jobs = jobs.query("cpu <= 8 and 600 <= run <= 14400").sample(cells * count, random_state=random)
-    jobs = with_demand(jobs.sort_values("submit"), cells * BUSY_NODES * CORES).assign(mem_gb=0)
-    return ksched.traces.from_jobs(jobs, [{"name": "n", "count": cells * 4 * BUSY_NODES, "cpu": CORES, "mem_gb": 1}])
-
-
-def with_demand(jobs, cores):
-    """Speed up the arrivals, since a sample is sparser than its trace."""
-    span_s = (jobs["run"] * jobs["cpu"]).sum() / cores
-    return jobs.assign(submit=(jobs["submit"] * span_s / np.ptp(jobs["submit"])).round())
-
-
-def sweeps(pool, method, number, random):
-    if method in REPLICATES:
-        for baseline in TWINS:
-            yield pool.sweep(pool.values, baseline, [name for name in TWINS if name != baseline][:VARIANTS])
-        return
-    for _ in range(number):
-        values = pool.values.sample(POOLED // 2, random_state=random)
-        values[TWINS] = random.permuted(values[TWINS].to_numpy(), axis=1)
-        yield pool.sweep(values, TWINS[0], TWINS[1 : 1 + VARIANTS])
+    jobs = jobs.query("cpu <= 8 and 600 <= run <= 14400").sample(POOLED * JOBS_PER_CELL, random_state=random)
+    jobs = jobs.sort_values("submit")
+    # A sample is sparser than its trace, so its jobs have to arrive faster to meet.
+    span_s = (jobs["run"] * jobs["cpu"]).sum() / (POOLED * BUSY_NODES * CORES)
+    jobs = jobs.assign(submit=(jobs["submit"] * span_s / np.ptp(jobs["submit"])).round(), mem_gb=0)
+    return ksched.traces.from_jobs(jobs, [{"name": "n", "count": POOLED * 4 * BUSY_NODES, "cpu": CORES, "mem_gb": 1}])
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("method", choices=["cells", *REPLICATES])
-    parser.add_argument("samples", type=int)
-    parser.add_argument("--jobs", type=int, default=150, help="of a sample, or of a cell")
-    options = parser.parse_args()
     warnings.simplefilter("ignore")
+    random = np.random.default_rng(0)
+    pool = Pool(sample(random), random)
     rows = []
-    for number in range(options.samples):
-        random = np.random.default_rng(number)
-        pool = Pool(options.method, sample(options.method, options.jobs, random), random)
-        rows += sweeps(pool, options.method, SWEEPS // options.samples, random)
+    for _ in range(SWEEPS):
+        values = pool.values.sample(POOLED // 2, random_state=random)
+        values[TWINS] = random.permuted(values[TWINS].to_numpy(), axis=1)
+        rows.append(pool.sweep(values, TWINS[0], TWINS[1 : 1 + VARIANTS]))
     print(f"% of {len(rows)} sweeps")
     print((100 * pd.DataFrame(rows).mean()).round(1).to_string())
 

@@ -133,7 +133,9 @@ def trade_off_figure(
     """Draw points, with a line through the variants of each policy, and the lower ``bound`` of the value if given."""
     frame = pd.DataFrame(points).drop(columns="is_barred").reset_index(names="order")
     frame["standing"] = [_standing(point, points, cost, value) for point in points]
-    frame["text"] = _labels(points)
+    # A label faces away from the other kind of point, where there is more space.
+    frame["is_below"] = ((frame["standing"] == "not dominated") == (value.better == "lower")).astype(int)
+    frame["text"] = _labels(points, frame["is_below"].tolist())
     policies = list(frame["policy"].unique())
     colour = mapped("policy", dict(zip(policies, itertools.cycle(colours))), "circle")
     shape = mapped("policy", dict(zip(policies, itertools.cycle(_SHAPES))), "circle")
@@ -148,11 +150,9 @@ def trade_off_figure(
         mark("point", style, where="datum.standing != 'not dominated'", **channels),
         mark("line", {"strokeWidth": 1, "opacity": 0.5}, x=x, y=y, color=colour, order={"field": "order"}),
     ]
-    # A label points to the middle, so that it stays within the axes.
-    middle = (frame["cost"].min() + frame["cost"].max()) / 2
-    for side, align, dx in (("<=", "left", 8), (">", "right", -8)):
-        where = f"datum.text && datum.cost {side} {middle}"
-        place = {"align": align, "dx": dx, "dy": -3}
+    for is_below, dx, dy in ((1, -4, 10), (0, 3, -10)):
+        where = f"datum.text && datum.is_below == {is_below}"
+        place = {"dx": dx, "dy": dy}
         layers.append(mark("text", place, where=where, x=x, y=y, color=colour, text={"field": "text"}))
 
     caption = "A hollow point is dominated: another has a better mean on one axis, and no worse on the other."
@@ -179,23 +179,28 @@ def _standing(point: Point, points: Sequence[Point], cost: Axis, value: Axis) ->
     return "not dominated"
 
 
-def _labels(points: Sequence[Point]) -> list[str]:
-    """Return the text beside each point. The first of a policy's close points has the labels of them all."""
+def _labels(points: Sequence[Point], is_below: Sequence[int]) -> list[str]:
+    """Return the text beside each point. The outermost of a policy's close points has the labels of them all."""
     width = _LABEL_SIZE[0] * (max(point.cost for point in points) - min(point.cost for point in points))
     height = _LABEL_SIZE[1] * (max(point.value for point in points) - min(point.value for point in points))
-    labels: dict[Point, list[str]] = {}
-    for point in points:
-        owner = point
-        for first in labels:
-            is_close = abs(first.cost - point.cost) <= width and abs(first.value - point.value) <= height
-            if is_close and first.policy == point.policy:
-                owner = first
+    groups: dict[int, list[int]] = {}
+    for row, point in enumerate(points):
+        for first, group in groups.items():
+            other = points[first]
+            is_close = abs(other.cost - point.cost) <= width and abs(other.value - point.value) <= height
+            if is_close and other.policy == point.policy and is_below[first] == is_below[row]:
+                group.append(row)
                 break
-        labels.setdefault(owner, []).append(point.label)
-    return [", ".join(labels.get(point, ())) for point in points]
+        else:
+            groups[row] = [row]
+    texts = [""] * len(points)
+    for first, group in groups.items():
+        outermost = min if is_below[first] else max
+        texts[outermost(group, key=lambda row: points[row].value)] = ", ".join(points[row].label for row in group)
+    return texts
 
 
 def _channel(field: str, axis: Axis, values: Sequence[float]) -> Spec:
     extent = pd.Series(values).agg(["min", "max"]).tolist()
-    limits = {"domain": extent, "zero": False, "nice": False, "padding": 14}
+    limits = {"domain": extent, "zero": False, "nice": False, "padding": 18}
     return number(field, axis.title, scale=limits, axis={"tickCount": 5})
