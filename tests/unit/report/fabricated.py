@@ -81,7 +81,7 @@ def _facts(run_id: str, axes: Mapping[str, str], seed: int, plan: Plan, t_end_us
         "run_id": run_id,
         "axes": dict(axes),
         "seed": seed,
-        "config": {"policy": {}, "replay": {"mode": plan.mode}},
+        "config": {"policy": {}, "replay": {"mode": plan.mode, "resource": "gpu" if plan.gpus else "cpu"}},
         "trace": {"name": axes["trace"], "content_hash": "ab12" * 16, "mode": plan.mode},
         "status": "done",
         "schema_version": SCHEMA_VERSION,

@@ -149,7 +149,7 @@ def test_the_default_family_follows_the_mode(found: Comparison, found_inflated: 
     states = [(f"{name}_mean", "cpu") for name in ("stranded", "imbalance")]
     assert list(found.primary) == [("job_wait_mean", ""), *pods, ("job_wait_p99", ""), *states, ("failed_pods", "")]
     states = [(f"{name}_final", "cpu") for name in ("stranded", "imbalance", "allocation")]
-    assert list(found_inflated.primary) == [*pods, *states, ("failed_pods", "")]
+    assert list(found_inflated.primary) == [("idle_final", "cpu"), *pods, *states, ("failed_pods", "")]
     assert not found.declared
 
 
