@@ -249,7 +249,7 @@ class Consolidation:
             if claim is not None and not self._is_cheaper(packing, claim, candidates):
                 return None
             replacement = None if claim is None else claim.groups[0]
-            if claim is not None and proposed in claim.groups[1:] and packing.could_be(claim, proposed):
+            if claim and proposed and proposed in claim.groups[1:] and packing.could_be(claim, proposed):
                 replacement = proposed
         command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, replacement)
         return command if self._scheduler_agrees(command, moving, places) else None
