@@ -8,7 +8,7 @@ from statistics import fmean
 
 from ksched.common.nouns import first_of
 from ksched.report.data.given_cluster import has_only_autoscaler_taints
-from ksched.report.data.results import POLICY_AXIS, Results, Run, RunTables
+from ksched.report.data.results import POLICY_AXIS, SEED_AXIS, Results, Run, RunTables
 from ksched.report.metrics.placement import preferences_met, untolerated_taints
 
 _PREFERENCES = {
@@ -113,7 +113,12 @@ def _serves_it_itself(policy: str, score: str, by_policy: dict[str, list[Run]]) 
         return False
     keeping = [runs for runs in by_policy.values() if not any(score in run.facts.get("unscored", ()) for run in runs)]
     usual = max((_missed(runs, score) for runs in keeping), default=0.0)
-    return _missed(by_policy[policy], score) <= usual + _MARGIN_PP
+    # A sweep may include a weight that switches the preference off.
+    variants: dict[frozenset[tuple[str, str]], list[Run]] = {}
+    for run in by_policy[policy]:
+        axes = frozenset(item for item in run.axes.items() if item[0] not in (SEED_AXIS, "trace"))
+        variants.setdefault(axes, []).append(run)
+    return any(_missed(runs, score) <= usual + _MARGIN_PP for runs in variants.values())
 
 
 def _missed(runs: Sequence[Run], score: str) -> float:

@@ -128,7 +128,8 @@ def _forest(
         return [Figure("differences", title, caption, spec)]
 
     dots = [_dots(comparison, row, one.is_relative) for row, one in zip(rows.to_dict("records"), changes, strict=True)]
-    replicates = frame[["policy", "panel"]].assign(dot=dots).explode("dot").astype({"dot": float}).dropna()
+    replicates = frame.loc[frame.index.repeat(list(map(len, dots))), ["policy", "panel"]]
+    replicates = replicates.assign(dot=np.concatenate(dots))
     layers = [layer | {"transform": [{"filter": "datum.verdict"}]} for layer in layers]
     style = {"size": 36, "opacity": 0.55, "color": NEUTRAL, "yOffset": -6}
     layers.insert(1, mark("circle", style, where="!datum.verdict", x=x | {"field": "dot"}, y=y))

@@ -102,12 +102,12 @@ def main_cost(comparison: Comparison, workload: str) -> Column | None:
             continue
         cost_axis = Axis("", comparison.metrics[column.metric].better)
         losses = [(cost_axis.loss(cost), value_axis.loss(value)) for cost, value in means]
-        has_own_order = any(
-            own[0] > other[0] and own[1] <= other[1] for own, other in itertools.permutations(losses, 2)
-        )
+        # The most that a policy pays for being at least as good as another.
+        paid = max(own[0] - other[0] for own, other in itertools.product(losses, repeat=2) if own[1] <= other[1])
         costs = [cost for cost, _ in means]
         if spread := max(costs) - min(costs):
-            weights[column] = (has_own_order, spread / max(*costs, _whole(comparison, workload, column)))
+            whole = max(*costs, _whole(comparison, workload, column))
+            weights[column] = (paid / whole, spread / whole)
     return max(weights, key=lambda column: weights[column], default=None)
 
 

@@ -78,7 +78,7 @@ def _is_needed(comparison: Comparison, column: Column) -> bool:
 
 def _table(comparison: Comparison, columns: Sequence[Column], *, is_first: bool) -> str:
     matrix = tables.main_table(comparison, columns)
-    rows = []
+    rows: list[str] = []
     for name, cells in matrix.rows:
         if rows:
             rows.append(r"\addlinespace[2pt]")

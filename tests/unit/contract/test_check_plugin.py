@@ -647,6 +647,11 @@ class MissesALetter(Scores):
         return nodes.fre("cpu")
 
 
+class ReadsTaints(Scores):
+    def score(self, cycle, pod, nodes):
+        return nodes.taints("cpu")
+
+
 class KnowsTheFuture(Scores):
     def score(self, cycle, pod, nodes):
         return nodes.free("cpu") * pod.run_s
@@ -675,6 +680,7 @@ class DividesByZero(Scores):
         (AsksWithIf, "one entry per node: use numpy.where"),
         (ReadsAnAttribute, "read by name: nodes.free('cpu')"),
         (MissesALetter, "did you mean nodes.free?"),
+        (ReadsTaints, "did you mean nodes.untolerated_taints"),
         (KnowsTheFuture, "they are pod.estimated_run_s"),
         (TakesEveryPodToHaveAGpu, "pod.gpu"),
         (GoesThroughNodes, "nodes is a table"),

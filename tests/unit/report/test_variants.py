@@ -12,6 +12,7 @@ from rich.console import Console
 
 import ksched
 from ksched.framework import BestOnlyNormalizer
+from ksched.report.analysis.advantages import ignored_preferences
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.answer.record import Assumptions
@@ -171,6 +172,8 @@ def test_the_trade_off_is_with_the_cost_that_differs_most():
     nodes = {"base": BASE, "mine": BASE / 2}
     costs = {"job_wait_mean": [0, 0.1], "job_completion_mean": [900, 900.1], "preferences_met": [90, 70]}
     assert main_cost(compared(nodes, costs), "demo").metric == "preferences_met"
+    costs = {"waiting_jobs": [60, 10, 61], "preferences_met": [90, 70, 90]}
+    assert main_cost(compared(nodes | {"near": 0.9 * BASE}, costs), "demo").metric == "preferences_met"
     assert trade_off(compared(nodes, {"preferences_met": [90, 90]}), "demo") == []
 
 
@@ -199,6 +202,7 @@ def test_a_sweep_reads_the_same_in_every_form():
     console.print(one_screen(comparison, 80))
     assert all(f"{policy}  " in console.file.getvalue() for policy in comparison.policies)
     assert "ssd 0 ties with ssd 1" in console.file.getvalue()
+    assert not ignored_preferences(result.results)
 
     assert data_of(result.plot("trade_off"))["standing"].tolist() == 2 * ["dominated"] + 3 * ["not dominated"]
     sweep = result.plot("sweep-ssd")
