@@ -5,9 +5,9 @@ Those use the filters of the scheduler's profile, as the cluster-autoscaler runs
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -16,10 +16,10 @@ import numpy as np
 from ksched.cluster.controllers.apps.daemon_pods import is_updated, unpinned_pod
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.cluster.scheduler.port import Handlers
-from ksched.features.autoscaling.cloud import Cloud
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.cache import SchedulerCache, node_table
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.decide.plain import PlainEvaluation
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.listers import Listers
 from ksched.objects import DeviceClass, default
@@ -102,6 +102,42 @@ class Trials:
         names = [table.node_names[row] for row in evaluation.filter().feasible_rows().tolist()]
         return names if outcome.node_names is None else [name for name in names if name in outcome.node_names]
 
+    @ignoring_division_by_zero
+    def rejecting_filter(self, pod: PodView, node_name: str) -> str | None:
+        """Name the first filter that rejects one node for a pod; "" if the reason is another, and None if it fits."""
+        framework = self._frameworks.get(pod.scheduler_name)
+        if framework is None:
+            return ""
+        evaluation = framework.evaluation(pod, framework.new_cycle(pod))
+        outcome = evaluation.pre_filter()
+        if outcome.status is not None:
+            return outcome.status.plugin
+        if outcome.node_names is not None and node_name not in outcome.node_names:
+            return ""
+        filtered = evaluation.filter(np.array([self.table.index[node_name]], dtype=np.intp))
+        return None if filtered.count else framework.verdicts[filtered.first.item()].plugin
+
+    @ignoring_division_by_zero
+    def passes_local_filters(self, pod: PodView) -> BoolArray:
+        """Mark the nodes that pass those of a pod's filters which read nothing but the node."""
+        nowhere = np.zeros(self.table.n, dtype=np.bool_)
+        framework = self._frameworks.get(pod.scheduler_name)
+        if framework is None or not self.table.n:
+            return nowhere
+        local = replace(
+            framework.deciding,
+            pre_filters=[plugin for plugin in framework.deciding.pre_filters if plugin.node_local],
+            filters=[(order, plugin) for order, plugin in framework.deciding.filters if plugin.node_local],
+        )
+        evaluation = PlainEvaluation(local, pod, framework.new_cycle(pod))
+        outcome = evaluation.pre_filter()
+        if outcome.status is not None:
+            return nowhere
+        passes = evaluation.filter().feasible
+        if outcome.node_names is None:
+            return passes
+        return passes & np.isin(self.table.node_names, list(outcome.node_names))
+
     def node(self, name: str) -> Node:
         """Return the node of this name."""
         return self.table.nodes[self.table.index[name]]
@@ -150,15 +186,10 @@ class Trials:
     def take_off(self, pod: PodView) -> None:
         """Take a pod off its node."""
         node_name = self.table.node_of(pod.uid) or ""
-        placed = self.table.remove_pod(pod.uid)
-        self._undo.append(partial(self.table.add_pod, placed.pod, node_name, placed.devices or None))
-
-    def reorder_as_tried(self, node_name: str, pods: Sequence[PodView]) -> None:
-        """Order a node's pods as undoing :meth:`take_off` for each of ``pods`` would: they come last, in reverse."""
-        placed = {entry.pod.uid: entry for entry in self.table.pods_on(node_name)}
-        for pod in reversed(pods):
-            placed[pod.uid] = placed.pop(pod.uid)
-        self.table.restore_pods(node_name, placed)
+        # The order of a node's pods decides that of their evictions, so undoing restores it too.
+        before = {placed.pod.uid: placed for placed in self.table.pods_on(node_name)}
+        self.table.remove_pod(pod.uid)
+        self._undo.append(partial(self.table.restore_pods, node_name, before))
 
     def add_node(self, node: Node, own: Iterable[Pod] = ()) -> None:
         """Add a node with copies of its ``own`` pods, which every node of its kind has."""
@@ -450,33 +481,3 @@ def is_unschedulable(pod: Pod) -> bool:
 def kind_of(pod: PodView) -> Hashable:
     """Return a key shared by pods that are equivalent to all filters."""
     return pod.info, pod.namespace, pod.label_key
-
-
-class Samples:
-    """Fit results, cached per kind of pod until a DaemonSet changes."""
-
-    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud) -> None:
-        self._snapshot = snapshot
-        self._cloud = cloud
-        self._reset()
-
-    def _reset(self) -> None:
-        daemons = self._snapshot.daemons
-        self._version = daemons.version
-        self._nodes = self._snapshot.apart()
-        for group in self._cloud.groups:
-            node = self._cloud.node(group, group)
-            self._nodes.add_node(node, daemons.on(node))
-        self._groups: Memo[Hashable, frozenset[str]] = Memo()
-
-    def groups_for(self, pod: PodView) -> frozenset[str] | None:
-        """List the groups whose new node fits a pod; return None if that depends on other pods."""
-        if not self._snapshot.is_local(pod):
-            return None
-        if self._version != self._snapshot.daemons.version:
-            self._reset()
-        kind = kind_of(pod)
-        found = self._groups.get(kind)
-        if found is None:
-            found = self._groups[kind] = frozenset(self._nodes.fitting(pod))
-        return found

@@ -9,7 +9,8 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from typing import NamedTuple
 
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples, Trials, kind_of
+from ksched.features.autoscaling.offerings import Offerings
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials, kind_of
 from ksched.objects import CPU, MEMORY, allocatable_amounts
 from ksched.objects.core.node import Node
 from ksched.tables import PodView
@@ -124,11 +125,11 @@ class Estimator:
         self._snapshot = snapshot
         self._cloud = cloud
         self._apart = snapshot.apart()
-        self._samples = Samples(snapshot, cloud)
+        self._offerings = Offerings(snapshot, cloud)
 
     def options(self, groups: Iterable[str], pods: Sequence[PodView], most: int) -> Iterator[Option]:
         """Compute the scale-up options of ``groups``, with at most ``most`` new nodes."""
-        kinds = [(kind, self._samples.groups_for(kind[0])) for kind in alike(pods)]
+        kinds = [(kind, self._offerings.groups_for(kind[0])) for kind in alike(pods)]
         for group in groups:
             fitting = [(kind, helped_by) for kind, helped_by in kinds if helped_by is None or group in helped_by]
             # If no pod depends on other nodes, a table without the rest of the cluster is enough.

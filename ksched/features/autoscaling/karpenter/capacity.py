@@ -7,7 +7,7 @@ least two from its new node, so pods that need more slots than are free cannot m
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import chain, islice
 
 import numpy as np
@@ -16,6 +16,7 @@ from ksched.features.autoscaling.snapshot import Trials
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import PODS
 from ksched.tables import NodeView, PodView
+from ksched.tables.arrays import Int64Array
 
 Size = tuple[tuple[str, int], ...]
 """Resources with positive amounts."""
@@ -61,15 +62,20 @@ class FreeCapacity:
         self._slots: dict[Size, tuple[int, dict[str, int]]] = {}
         """The free slots of each size, in total and by node."""
 
-    def may_hold(self, leaving: Mapping[str, Demand], machines: Collection[Mapping[str, int]]) -> bool:
-        """Test whether the pods of the nodes in ``leaving`` may fit on the others and one of the empty ``machines``."""
+    def may_hold(self, leaving: Mapping[str, Demand], machines: Callable[[str], Int64Array]) -> bool:
+        """Test whether the pods of the nodes in ``leaving`` may fit on the others and one empty machine.
+
+        ``machines`` returns each machine's amount of a resource.
+        """
         sizes = chain.from_iterable(demand.sizes for demand in leaving.values())
         for size in islice(sizes, _MOST_SIZES):
             free, by_node = self._free_slots(size)
             for name, demand in leaving.items():
                 free -= by_node.get(name, 0) + demand.slots(size)
-            if free < 0 and all(free + _slots_in(machine, size) < 0 for machine in machines):
-                return False
+            if free < 0:
+                slots = np.minimum.reduce([machines(resource) // amount for resource, amount in size])
+                if free + slots.max(initial=0) < 0:
+                    return False
         return True
 
     def _free_slots(self, size: Size) -> tuple[int, dict[str, int]]:

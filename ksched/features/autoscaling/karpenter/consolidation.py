@@ -10,23 +10,26 @@ from enum import IntEnum
 from itertools import zip_longest
 from math import inf
 
+import numpy as np
+
 from ksched.cluster.clock import Clock
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
-from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, KarpenterOptions
-from ksched.features.autoscaling.karpenter.packing import Claim, Packing
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
+from ksched.features.autoscaling.karpenter.packing import Claim, Packing, PoolOfferings
 from ksched.features.autoscaling.karpenter.termination import (
     DISRUPTED,
     is_held_by_budget,
     protected_until,
 )
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples
-from ksched.objects import CPU, MEMORY, DeviceClass, allocatable_amounts
+from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.objects import CPU, MEMORY, DeviceClass
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.objects.wellknown import DELETION_COST
 from ksched.tables import PodView
+from ksched.tables.arrays import BoolArray
 
 _MOST_AT_ONCE = 100
 """Maximum number of nodes consolidated together."""
@@ -84,7 +87,7 @@ class Consolidation:
     """Finds commands: first empty nodes, then several nodes at once, then one."""
 
     def __init__(
-        self, clock: Clock, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, samples: Samples
+        self, clock: Clock, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions, offerings: PoolOfferings
     ) -> None:
         self.protection_ends: int | None = None
         """The next time at which a node loses the protection of its pods."""
@@ -96,14 +99,8 @@ class Consolidation:
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
-        self._samples = samples
+        self._offerings = offerings
         self._node_pods: dict[str, _NodePods] = {}
-        self._machines = [
-            (cloud.price(group), allocatable_amounts(cloud.node(group, group).status))
-            for group in cloud.groups
-            if options.pool_of(group) is not None
-        ]
-        """The price and resources of each machine that could be bought."""
 
     def candidate(self, name: str) -> DisruptionCandidate | None:
         """Build a candidate, or return None if the node or one of its pods must not be disrupted."""
@@ -223,11 +220,10 @@ class Consolidation:
         A ``proposed`` replacement is kept as long as the pods fit on it.
         """
         saving = sum(one.price for one in candidates)
-        cheaper = [resources for price, resources in self._machines if price < saving]
-        if not free.may_hold({one.name: one.demand for one in candidates}, cheaper):
-            # A trial reorders the pods, and their order decides which nodes are nominated when they terminate.
-            for one in candidates:
-                self._snapshot.reorder_as_tried(one.name, one.pods)
+        offerings = self._offerings
+        cheaper = offerings.is_offered & (offerings.prices < saving)
+        leaving = {one.name: one.demand for one in candidates}
+        if not free.may_hold(leaving, lambda resource: offerings.allocatable(resource)[cheaper]):
             return None
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
@@ -236,7 +232,7 @@ class Consolidation:
                 self._snapshot.take_off(pod)
             targets = set(places).difference(names, self.settling)
             # If no machine is cheaper, the first claim ends the trial.
-            packing = Packing(self._snapshot, self._cloud, self._options, self._samples, most=1 if cheaper else 0)
+            packing = Packing(self._snapshot, self._cloud, self._options, self._offerings, most=int(cheaper.any()))
             # A candidate's pod may come first, and take the machine that is starting for an earlier disruption.
             remaining = set(places).difference(names) if self.settling else targets
             packing.place([*moving, *self.in_flight], targets, {pod.uid: remaining for pod in self.in_flight})
@@ -248,8 +244,8 @@ class Consolidation:
             claim = next(iter(packing.claims), None)
             if claim is not None and not self._is_cheaper(packing, claim, candidates):
                 return None
-            replacement = None if claim is None else claim.groups[0]
-            if claim and proposed and proposed in claim.groups[1:] and packing.could_be(claim, proposed):
+            replacement = None if claim is None else offerings.groups[claim.row]
+            if claim is not None and proposed and packing.could_be(claim, self._rows_of([proposed])) is not None:
                 replacement = proposed
         command = Command(Method.SINGLE if len(names) == 1 else Method.SEVERAL, names, replacement)
         return command if self._scheduler_agrees(command, moving, places) else None
@@ -285,22 +281,21 @@ class Consolidation:
                 self._snapshot.put(pod, chosen)
         return True
 
-    def _is_spot(self, group: str) -> bool:
-        return self._cloud.node(group, group).metadata.labels.get(CAPACITY_TYPE_LABEL) == "spot"
+    def _rows_of(self, groups: Iterable[str]) -> BoolArray:
+        mask = np.zeros(len(self._offerings.groups), dtype=np.bool_)
+        mask[[self._offerings.rows[group] for group in groups]] = True
+        return mask
 
     def _is_cheaper(self, packing: Packing, claim: Claim, candidates: Sequence[DisruptionCandidate]) -> bool:
         """Test whether a replacement saves money and is not of a type that could simply be kept."""
-        if all(self._is_spot(one.group) for one in candidates) and any(
-            self._is_spot(group) and packing.could_be(claim, group) for group in claim.groups
-        ):
+        offerings = self._offerings
+        price = offerings.prices.item(claim.row)
+        if price >= sum(one.price for one in candidates):
+            return False
+        present = self._rows_of(one.group for one in candidates)
+        if offerings.is_spot[present].all() and packing.could_be(claim, offerings.is_spot) is not None:
             return False  # the feature gate SpotToSpotConsolidation is off by default
-        most = sum(one.price for one in candidates)
-        if len(candidates) > 1:
-            prices = [
-                one.price for one in candidates if one.group in claim.groups and packing.could_be(claim, one.group)
-            ]
-            most = min([most, *prices])
-        return self._cloud.price(claim.groups[0]) < most
+        return len(candidates) == 1 or packing.could_be(claim, present & (offerings.prices <= price)) is None
 
 
 def needs_a_node(pod: PodView) -> bool:

@@ -23,10 +23,10 @@ from ksched.features.autoscaling.karpenter.consolidation import (
     needs_a_node,
 )
 from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.features.autoscaling.karpenter.packing import Packing
+from ksched.features.autoscaling.karpenter.packing import Packing, PoolOfferings
 from ksched.features.autoscaling.karpenter.termination import Termination, is_held_by_budget, protected_until
 from ksched.features.autoscaling.rounds import Rounds
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples, is_ready
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_ready
 from ksched.sim.kernel import SECOND, Timer
 from ksched.tables import PodView
 
@@ -46,8 +46,8 @@ class Karpenter:
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
-        self._samples = Samples(snapshot, cloud)
-        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._samples)
+        self._offerings = PoolOfferings(snapshot, cloud, options)
+        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings)
         self._batch: tuple[Timer, int] | None = None
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
@@ -96,7 +96,7 @@ class Karpenter:
             self._batch[0].cancel()
             self._batch = None
         with self._expected_state() as (packing, _):
-            groups = [claim.groups[0] for claim in packing.claims]
+            groups = [self._offerings.groups[claim.row] for claim in packing.claims]
         if groups:
             self.cycles.buying()
         for group in groups:
@@ -121,7 +121,7 @@ class Karpenter:
             leaving = [pod for pod in leaving if self._may_be_evicted(pod)]
             for pod in leaving:
                 snapshot.take_off(pod)
-            packing = Packing(snapshot, self._cloud, self._options, self._samples)
+            packing = Packing(snapshot, self._cloud, self._options, self._offerings)
             accepting = set(places)
             packing.place([*snapshot.waiting(), *filter(needs_a_node, leaving)], accepting)
             reserved = [snapshot.place(pod, accepting) for pod in unreplaced]
@@ -197,7 +197,8 @@ class Karpenter:
             own = [self._snapshot.node(node) for node in nodes if self._pool(node) == name]
             allowed[name] = max(pool.may_go(leaving + len(own)) - leaving - sum(not is_ready(node) for node in own), 0)
         going = Counter(map(self._cloud.group_of, self._going))
-        return Allowance(allowed, {group: self._cloud.spare(group) - going[group] for group in self._cloud.groups})
+        groups = (machine.group for machine in self._cloud.present.values())
+        return Allowance(allowed, {group: self._cloud.spare(group) - going[group] for group in groups})
 
     def _validate(self) -> None:
         """Execute the part of the proposal that is still valid. Only the failure of the last method ends the search."""

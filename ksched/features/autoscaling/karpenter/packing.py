@@ -5,35 +5,78 @@ Karpenter treats a pod's preferences as requirements, and drops them one by one 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
+import numpy as np
+
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.options import KarpenterOptions
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, Samples, kind_of
-from ksched.objects import CPU, MEMORY, allocatable_amounts
+from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, KarpenterOptions
+from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, Offerings, selected_keys
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
+from ksched.objects import CPU, MEMORY
 from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
 from ksched.objects.resources import amount
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.tables import PodView, SpecInfo
+from ksched.tables.arrays import BoolArray, Int64Array
 
 NODES = "nodes"
 """The limit of a pool on the number of its nodes."""
 
 
+class PoolOfferings(Offerings):
+    """The offerings, with the NodePools as masks over them.
+
+    Attributes:
+        pools: The offerings of each pool, by descending weight.
+        is_offered: Whether an offering is in any pool.
+        is_spot: Whether its capacity type is spot.
+    """
+
+    def __init__(self, snapshot: ClusterSnapshot, cloud: Cloud, options: KarpenterOptions) -> None:
+        super().__init__(snapshot, cloud)
+        owners = [options.pool_of(group) for group in self.groups]
+        self.pools: dict[str, BoolArray] = {}
+        self._limits: dict[str, dict[str, int]] = {}
+        for name, pool in sorted(options.node_pools.items(), key=lambda entry: -entry[1].weight):
+            self.pools[name] = np.array([owner == name for owner in owners])
+            self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
+        self.is_offered: BoolArray = np.array([owner is not None for owner in owners])
+        self.is_spot: BoolArray = np.array([value == "spot" for value in self.label(CAPACITY_TYPE_LABEL)])
+
+    def counted(self, limit: str) -> Int64Array:
+        """Return what a machine of each offering counts towards a limit."""
+        return np.ones(len(self.groups), dtype=np.int64) if limit == NODES else self.allocatable(limit)
+
+    def remaining_limits(self, pool: str, sizes: Int64Array) -> dict[str, int]:
+        """Subtract a pool's machines from its limits."""
+        own = sizes * self.pools[pool]
+        return {name: limit - int(self.counted(name) @ own) for name, limit in self._limits[pool].items()}
+
+
 @dataclass(slots=True)
 class Claim:
-    """A machine to be bought: of the cheapest of its pool's ``groups`` that fits all its pods."""
+    """A machine to be bought.
+
+    Attributes:
+        name: That of its node in the snapshot.
+        possible: The offerings that it could still be.
+        row: The cheapest of these, which it is for now.
+        pods: Its pods.
+        consumed: The resources that they take.
+    """
 
     name: str
-    pool: str
-    groups: Sequence[str]
-    """By price; the first is the one to buy."""
+    possible: BoolArray
+    row: int
     pods: list[PodView] = field(default_factory=list)
+    consumed: Counter[str] = field(default_factory=Counter)
 
 
 class Packing:
@@ -48,7 +91,7 @@ class Packing:
         snapshot: ClusterSnapshot,
         cloud: Cloud,
         options: KarpenterOptions,
-        samples: Samples,
+        offerings: PoolOfferings,
         most: int | None = None,
     ) -> None:
         self.claims: list[Claim] = []
@@ -59,15 +102,12 @@ class Packing:
         """For each topology key, the number of claims whose domain can no longer change."""
         self._snapshot = snapshot
         self._cloud = cloud
-        self._samples = samples
+        self._offerings = offerings
         self._most = most
-        self._remaining_limits = {name: _remaining_limits(cloud, options, name) for name in options.node_pools}
-        """Resources remaining under each pool's limits."""
-        pools = sorted(options.node_pools.items(), key=lambda pool: -pool[1].weight)
-        self._pools = {
-            name: sorted((group for group in cloud.groups if options.pool_of(group) == name), key=cloud.price)
-            for name, _ in pools
-        }
+        sizes = offerings.sizes()
+        self._headroom = offerings.most - sizes
+        """How many more machines of each offering may be claimed."""
+        self._remaining_limits = {name: offerings.remaining_limits(name, sizes) for name in offerings.pools}
 
     def place(
         self, pods: Iterable[PodView], nodes: Collection[str], nodes_of: Mapping[str, Collection[str]] = {}
@@ -78,8 +118,8 @@ class Packing:
         ``nodes_of`` replaces ``nodes`` for some pods, by uid.
         """
         queue = sorted(pods, key=_size)
-        if any(pod.spec.topology_spread_constraints for pod in queue):
-            self._add_offered_domains()
+        if spreading := {pod.info for pod in queue if pod.spec.topology_spread_constraints}:
+            self._add_offered_domains(key for info in spreading for key in _selected_labels(info))
         while queue:
             left: list[PodView] = []
             without: set[Hashable] = set()
@@ -93,18 +133,20 @@ class Packing:
                 return
             queue = left
 
-    def could_be(self, claim: Claim, group: str) -> bool:
-        """Test whether all pods of the claim also fit on a machine of this group."""
+    def could_be(self, claim: Claim, offerings: BoolArray) -> int | None:
+        """Return the cheapest of some offerings on which all pods of a claim fit too."""
         with self._snapshot.trying():
-            self._snapshot.change_new_node(self._cloud.node(group, claim.name))
-            return self._still_fit(claim)
+            return self._first_fitting(claim, claim.possible & offerings, None)
 
-    def _add_offered_domains(self) -> None:
-        """Add an empty node of each group that takes no pods.
+    def _add_offered_domains(self, selected: Iterable[str]) -> None:
+        """Add an empty node, which takes no pods, for each domain and each value of the ``selected`` labels.
 
         Spread constraints then count every zone that the pools offer, and their minimum per hostname is always 0.
         """
-        for group in (group for groups in self._pools.values() for group in groups if self._cloud.groups[group].max):
+        offerings = self._offerings
+        rows = np.flatnonzero(offerings.is_offered & (offerings.most > 0))
+        _, firsts = np.unique(offerings.topology_classes(selected)[rows], return_index=True)
+        for group in (offerings.groups[row] for row in rows[firsts]):
             name = f"{group}/offered"
             if name not in self._snapshot.table.index:
                 self._snapshot.add_node(self._cloud.node(group, name))
@@ -117,6 +159,8 @@ class Packing:
                 if isinstance(found, Claim):
                     self._snapshot.put(pod, found.name)
                     found.pods.append(pod)
+                    found.consumed.update(dict(self._snapshot.consumed_resources(pod)))
+                    found.possible &= self._offerings.suiting(pod) & self._offerings.holding(found.consumed)
                 else:
                     self._snapshot.put(pod, found)
                     self.used.add(found)
@@ -130,80 +174,97 @@ class Packing:
         existing = next((name for name in fitting if name in nodes), None)
         if existing is not None:
             return existing
-        suitable = self._samples.groups_for(pod)
-        if suitable is not None and not suitable:
+        suitable = self._offerings.suiting(pod)
+        if not suitable.any():
             return None
         ready = set(fitting)
-        # Most claims are full, and there may be thousands of them.
-        claims = [claim for claim in self.claims if claim.name in ready or len(claim.groups) > 1]
-        for claim in sorted(claims, key=lambda claim: len(claim.pods)):
-            if claim.name in ready or self._choose_group(claim, pod, first=1):
+        for claim in sorted(self.claims, key=lambda claim: len(claim.pods)):
+            if claim.name in ready or self._enlarge(claim, pod):
                 return claim
-        for pool in self._pools:
+        for pool in self._offerings.pools:
             for wanted in (in_emptiest_domain(pod), pod):
-                if wanted is not None and (bought := self._buy(pool, wanted, suitable)) is not None:
+                if wanted is not None and (bought := self._buy(pool, wanted)) is not None:
                     return bought
         return None
 
-    def _choose_group(self, claim: Claim, pod: PodView, first: int = 0) -> bool:
-        """Make the claim of the cheapest group, from the ``first``, that fits the pod as well as its other pods."""
-        for group in claim.groups[first:]:
-            with self._snapshot.trying() as keep:
-                if group != claim.groups[0]:
-                    if not self._can_be_had(group):
-                        continue
-                    self._snapshot.change_new_node(self._cloud.node(group, claim.name))
-                if claim.name not in self._snapshot.fitting(pod):
-                    continue
-                if self._still_fit(claim):
-                    keep()
-                    claim.groups = claim.groups[claim.groups.index(group) :]
-                    return True
-                claim.groups = [other for other in claim.groups if other != group]
-        return False
-
-    def _still_fit(self, claim: Claim) -> bool:
-        """Test the claim's pods on its changed node, whose labels and taints may no longer suit them."""
-        with self._snapshot.trying():
-            for pod in {kind_of(pod): pod for pod in claim.pods}.values():
-                self._snapshot.take_off(pod)
-                if self._snapshot.place(pod, [claim.name]) is None:
-                    return False
+    def _enlarge(self, claim: Claim, pod: PodView) -> bool:
+        """Make a claim the cheapest other offering that fits a further pod, and return whether there is one."""
+        if np.count_nonzero(claim.possible) < 2:  # most claims are full, and there may be thousands of them
+            return False
+        consumed = claim.consumed + Counter(dict(self._snapshot.consumed_resources(pod)))
+        candidates = claim.possible & self._offerings.suiting(pod) & self._offerings.holding(consumed)
+        candidates &= self._headroom > 0
+        candidates[claim.row] = False
+        row = self._first_fitting(claim, candidates, pod)
+        if row is None:
+            return False
+        self._headroom[claim.row] += 1
+        self._settle(claim, row)
         return True
+
+    def _settle(self, claim: Claim, row: int) -> None:
+        claim.row = row
+        claim.possible[:row] = False
+        self._headroom[row] -= 1
+
+    def _first_fitting(self, claim: Claim, candidates: BoolArray, pod: PodView | None) -> int | None:
+        """Change a claim's node to the cheapest candidate that passes all filters for its pods and a further one."""
+        while candidates.any():
+            row = int(candidates.argmax())
+            with self._snapshot.trying() as keep:
+                if row != claim.row:
+                    self._snapshot.change_new_node(self._cloud.node(self._offerings.groups[row], claim.name))
+                rejecting = self._rejecting_filter(claim, pod)
+                if rejecting is None:
+                    keep()
+                    return row
+            candidates[row] = False
+            if rejecting in TOPOLOGY_FILTERS:
+                classes = self._offerings.topology_classes()
+                candidates &= classes != classes[row]
+        return None
+
+    def _rejecting_filter(self, claim: Claim, further: PodView | None) -> str | None:
+        """Test a further pod on a claim's changed node, and its own pods, which the labels may no longer suit."""
+        snapshot = self._snapshot
+        if further is not None and (rejecting := snapshot.rejecting_filter(further, claim.name)) is not None:
+            return rejecting
+        for pod in {kind_of(pod): pod for pod in claim.pods}.values():
+            with snapshot.trying():
+                snapshot.take_off(pod)
+                if (rejecting := snapshot.rejecting_filter(pod, claim.name)) is not None:
+                    return rejecting
+        return None
 
     def _fix_domains(self, keys: Iterable[str]) -> None:
         """Keep the claims in their present domains, on which the placement of a pod now depends."""
         for key in keys:
             for claim in self.claims[self._fixed.get(key, 0) :]:
-                domains = {group: self._cloud.node(group, group).metadata.labels.get(key) for group in claim.groups}
-                claim.groups = [group for group in claim.groups if domains[group] == domains[claim.groups[0]]]
+                domains = self._offerings.domains(key)
+                claim.possible &= domains == domains[claim.row]
             self._fixed[key] = len(self.claims)
 
-    def _can_be_had(self, group: str) -> bool:
-        return self._cloud.headroom(group) > sum(claim.groups[0] == group for claim in self.claims)
-
-    def _buy(self, pool: str, pod: PodView, suitable: Collection[str] | None) -> Claim | None:
+    def _buy(self, pool: str, pod: PodView) -> Claim | None:
         """Claim another machine that fits the pod, if the pool's limits allow it."""
-        headroom = self._remaining_limits[pool]
-        offers = {group: _offer(self._cloud, group) for group in self._pools[pool] if self._can_be_had(group)}
-        groups = [
-            group
-            for group, offer in offers.items()
-            if (suitable is None or group in suitable)
-            and all(offer.get(name, 0) <= left for name, left in headroom.items())
-        ]
-        if not groups:
+        offerings = self._offerings
+        limits = self._remaining_limits[pool]
+        possible = offerings.pools[pool] & offerings.suiting(pod) & (self._headroom > 0)
+        for name, left in limits.items():
+            possible &= offerings.counted(name) <= left
+        if not possible.any():
             return None
-        claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", pool, groups)
+        claim = Claim(f"{pool}/claim-{self._snapshot.table.n}", possible, int(possible.argmax()))
         with self._snapshot.trying() as keep:
-            self._snapshot.add_new_node(self._cloud.node(groups[0], claim.name))
-            if not self._choose_group(claim, pod):
+            self._snapshot.add_new_node(self._cloud.node(offerings.groups[claim.row], claim.name))
+            row = self._first_fitting(claim, possible.copy(), pod)
+            if row is None:
                 return None
             keep()
+        self._settle(claim, row)
         self.claims.append(claim)
-        for name in headroom:
-            # The group is undecided until all pods are placed, so assume the largest.
-            headroom[name] -= max(offers[group].get(name, 0) for group in claim.groups)
+        for name in limits:
+            # The offering is undecided until all pods are placed, so assume the largest.
+            limits[name] -= int(offerings.counted(name)[claim.possible].max())
         return claim
 
 
@@ -212,19 +273,11 @@ def _size(pod: PodView) -> tuple[int, int, str, str]:
     return -pod.requests.get(CPU, 0), -pod.requests.get(MEMORY, 0), created, pod.uid
 
 
-def _offer(cloud: Cloud, group: str) -> Mapping[str, int]:
-    return {**allocatable_amounts(cloud.node(group, group).status), NODES: 1}
-
-
-def _remaining_limits(cloud: Cloud, options: KarpenterOptions, pool: str) -> dict[str, int]:
-    """Subtract a pool's existing machines from its limits."""
-    headroom = {name: amount(name, Quantity.parse(limit)) for name, limit in options.node_pools[pool].limits.items()}
-    for group in cloud.groups if headroom else ():
-        if options.pool_of(group) == pool:
-            offer = _offer(cloud, group)
-            for name in headroom:
-                headroom[name] -= offer.get(name, 0) * cloud.size(group)
-    return headroom
+@lru_cache(maxsize=4096)
+def _selected_labels(info: SpecInfo) -> frozenset[str]:
+    """Return the node labels that decide which domains a pod's spread constraints count."""
+    affinity = info.spec.affinity and info.spec.affinity.node_affinity
+    return frozenset({*info.spec.node_selector, *selected_keys(affinity.to_dict() if affinity else None)})
 
 
 _HARD = "DoNotSchedule"

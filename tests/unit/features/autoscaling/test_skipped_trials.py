@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import numpy as np
 import pytest
 
 from ksched.features.autoscaling.karpenter import consolidation
 from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
 from ksched.features.autoscaling.karpenter.consolidation import Consolidation
 from ksched.features.autoscaling.karpenter.packing import Packing
+from ksched.features.autoscaling.offerings import Offerings
 from ksched.features.autoscaling.snapshot import Trials
 from ksched.framework import load_configuration
 from ksched.framework.listers import Listers
@@ -32,7 +34,7 @@ def may_move(trials, cpus, machines=()):
     pods = [PodView(make_pod(f"p{number}", cpu=cpu)) for number, cpu in enumerate(cpus)]
     free = FreeCapacity(trials, trials.table.node_names)
     offers = [{"cpu": 1000 * cpu, "memory": GIB, "pods": 110} for cpu in machines]
-    return free.may_hold({"leaving": Demand(trials, pods)}, offers)
+    return free.may_hold({"leaving": Demand(trials, pods)}, lambda name: np.array([one[name] for one in offers]))
 
 
 @pytest.mark.parametrize(
@@ -132,3 +134,25 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
     assert record == expected_record
     assert trials < all_trials
     assert any(command and command.replacement for command, _ in searches)
+
+
+@pytest.mark.slow
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", range(12))
+def test_masks_choose_the_machines_that_trying_every_offering_does(tmp_path, monkeypatch, seed):
+    record = random_play(tmp_path, seed, workloads=6)
+    monkeypatch.setattr(Offerings, "holding", lambda self, amounts: np.ones(len(self.groups), dtype=bool))
+    monkeypatch.setattr(Offerings, "topology_classes", lambda self, keys=(): np.arange(len(self.groups)))
+    assert random_play(tmp_path, seed, workloads=6) == record
+
+
+def test_undoing_a_trial_restores_the_order_of_a_nodes_pods():
+    trials = trials_on()
+    pods = [PodView(make_pod(f"p{number}", cpu=1)) for number in range(4)]
+    for pod in pods:
+        trials.table.add_pod(pod, "leaving")
+    with trials.trying():
+        trials.take_off(pods[0])
+        trials.take_off(pods[2])
+        trials.put(pods[0], "leaving")
+    assert [placed.pod for placed in trials.table.pods_on("leaving")] == pods
