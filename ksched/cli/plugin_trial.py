@@ -12,6 +12,7 @@ from typing import Any
 import pandas as pd
 from rich.table import Table
 
+from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS
 from ksched.cli.explain_text import print_explanation
 from ksched.common.nouns import count
 from ksched.common.terminal import Console, plain_table
@@ -20,7 +21,6 @@ from ksched.experiments.plan import make_plan
 from ksched.inspection.specs import one_cell
 from ksched.inspection.trial import first_decisions
 from ksched.report.analysis.plugin_effects import HEADINGS, share_texts, shares_of, telling, warnings_of
-from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS
 from ksched.runs.run_spec import RunSpec
 from ksched.study.flags import TraceStudy, experiment_of_trace
 from ksched.study.planner import Planner

@@ -44,10 +44,6 @@ TABLES = (
 """From ``fragmentation`` on they are there only where the experiment uses what they tell of."""
 POLICIES_FILE = "policies.json"
 """One-line policy descriptions (ksched.inspection.policy_ideas)."""
-FILTER_EFFECTS = ("rejected_some", "rejected_all")
-SCORE_EFFECTS = ("tied", "decided", "outvoted", "truncated")
-TIE_BREAK = "tie-break"
-"""The counts in the table ``plugin_effects``, and the name of its row that is no plugin."""
 EXPORTS = ("load-curves",)
 """Files an experiment may ask for beside its results (ksched.report.export.load_curves)."""
 RUN_COLUMNS = (

@@ -12,7 +12,17 @@ from ksched.common.significance import fewest_replicates
 from ksched.experiments.file import Experiment
 from ksched.policies.names import DEFAULT, QUEUE_POLICIES, fragment_of_names, implied_estimates
 from ksched.policies.recorded_queues import KUEUE
-from ksched.question import FEW_WAITING, MEAN_WAIT, PLACEMENT, WAITS, Question, Workload, choose_question, workload_of
+from ksched.question import (
+    FEW_WAITING,
+    MEAN_WAIT,
+    PLACEMENT,
+    PROVISIONED,
+    WAITS,
+    Question,
+    Workload,
+    choose_question,
+    workload_of,
+)
 from ksched.report.analysis.primary import own_metrics
 from ksched.report.analysis.recorded import MATCHING_SHARE
 from ksched.study.draft import Draft
@@ -39,6 +49,8 @@ JOB_OVERHEADS = dict.fromkeys(("suspend", "migrate", "resize"), "60s")
 _BUSY = 0.8
 """The offered load that the advice on a trace without waits aims at."""
 
+_WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
+
 PACKING = PLACEMENT.baseline
 _ORDERING_RIVALS = {"requested": "shortest-first+Backfill", "run-time": "shortest-oracle+Backfill"}
 """By the source of the run time estimates."""
@@ -47,6 +59,14 @@ _MOVER = "Consolidate"
 _SIMILAR_MOVES = 1.25
 """The factor within which two policies make about as many moves."""
 _LONGEST_ROUND_S = 3600
+_PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
+_WHY_REPLICATES = {
+    "cells": "the workload is large enough for separate clusters",
+    "periods": "the periods of one replay can test waits",
+    "separate_periods": "a placement outlasts its period, so each is replayed by itself",
+    "draws": "each draw is another workload of the same kind",
+    "windows": "the trace can be neither cut into periods nor resampled",
+}
 
 
 class Study(NamedTuple):
@@ -174,6 +194,8 @@ class _Resolution:
         of_nodes = choose_question(named, workload._replace(has_waits=False), known)
         self._probes_moves = False
         self._why_question = "it is the goal of the search" if named else _reason_of(workload)
+        if usual.metric in PROVISIONED and not workload.traits.is_cluster and self._fact(Fact.BATCH, False):
+            return self._of_batch(usual, workload)
         if usual == of_nodes:
             return usual
         if all(given.values("edit.prices") for given in self._request.traces):
@@ -199,6 +221,14 @@ class _Resolution:
         question = f"the question is {known[name].noun(part)}"
         self._messages.append(Message(f"{self._why_question}, so {question}; {other} asks about waits"))
         return of_nodes
+
+    def _of_batch(self, hourly: Question, workload: Workload) -> Question:
+        """Ask for a batch's whole bill. Periods divide only the time of its arrivals, so they cannot test that."""
+        known, named = self._request.metrics
+        if named or hourly.metric not in _WHOLE_BILLS:
+            return hourly._replace(replicates="draws")
+        self._why_question = "most jobs run after the last arrival, so the whole bill counts"
+        return choose_question([_WHOLE_BILLS[hourly.metric]], workload, known)
 
     def _workload(self) -> Workload:
         request = self._request
@@ -625,16 +655,6 @@ class _Resolution:
 
     def _warn(self, text: str) -> None:
         self._messages.append(Message(text, is_warning=True))
-
-
-_PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
-_WHY_REPLICATES = {
-    "cells": "the workload is large enough for separate clusters",
-    "periods": "the periods of one replay can test waits",
-    "separate_periods": "a placement outlasts its period, so each is replayed by itself",
-    "draws": "each draw is another workload of the same kind",
-    "windows": "the trace can be neither cut into periods nor resampled",
-}
 
 
 def _reason_of(workload: Workload) -> str:

@@ -23,6 +23,7 @@ class Fact(Enum):
     """Something that only a replay can reveal. The value completes "a first replay shows ..."."""
 
     WAITS = "whether jobs wait under the baseline"
+    BATCH = "whether most jobs run after the last arrival"
     STOPS = "whether the policy suspends or moves jobs"
     RECORD = "which scheduler matches the record"
     MOVES = "how many pods the policy and its rival move"
@@ -62,7 +63,7 @@ class Moves(NamedTuple):
 
 
 Facts = Mapping[Fact, Any]
-"""Those that have been measured: the records above, a bool for OTHERS_WAIT, and the obstacle or "" for PERIODS."""
+"""Those that have been measured: one of the records above, a bool, or for PERIODS the obstacle or ""."""
 
 
 class Message(NamedTuple):

@@ -16,9 +16,11 @@ from ksched.experiments.plan import Plan
 from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.periods import period_waits
+from ksched.report.data.batches import batch_end_us
 from ksched.report.data.results import Results, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
-from ksched.report.metrics.outcomes import moved_pods, waiting_share
+from ksched.report.metrics.interruptions import moved_pods
+from ksched.report.metrics.outcomes import waiting_share
 from ksched.report.metrics.registry import Metric, part_of
 from ksched.study.defaults import PACKING, Study
 from ksched.study.facts import Fact, Moves, RecordMatch, Stops, Waits
@@ -41,6 +43,7 @@ class FirstReplays:
         """Make the replays that reveal a fact, and return it."""
         measures: dict[Fact, Callable[[], Any]] = {
             Fact.WAITS: self._waits,
+            Fact.BATCH: self._is_batch,
             Fact.STOPS: self._stops,
             Fact.RECORD: self._record,
             Fact.MOVES: self._moves,
@@ -51,12 +54,18 @@ class FirstReplays:
         return measures[fact]()
 
     def _waits(self) -> Waits:
-        replays = self._replays({axis: [value] for axis, value in self._study.experiment.baseline.items()})
+        replays = self._of_baseline()
         if share := max(map(waiting_share, replays)):
             return Waits(share, 0.0)
         profiles = map(workload_profile, replays)
         loads = [load for profile in profiles if profile.span_s for load in profile.load.values()]
         return Waits(0.0, max(loads, default=0.0))
+
+    def _is_batch(self) -> bool:
+        return all(batch_end_us(replay) is not None for replay in self._of_baseline())
+
+    def _of_baseline(self) -> list[RunTables]:
+        return self._replays({axis: [value] for axis, value in self._study.experiment.baseline.items()})
 
     def _others_wait(self) -> bool:
         leading = {*self._study.experiment.axis_values["policy"][:2], *self._study.studied}

@@ -12,6 +12,7 @@ from typing import Any
 
 import numpy as np
 
+from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.framework.cycle import Cycle, first_tie_break
 from ksched.framework.decide.evaluation import DecidingPlugins, Filtered, PluginScores, Scored, ScoresOfRows
 from ksched.framework.decide.plain import Evaluation
@@ -19,7 +20,6 @@ from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Status
-from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, BoolArray, IntArray
 

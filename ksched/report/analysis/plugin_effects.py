@@ -7,9 +7,9 @@ from typing import Any
 
 import pandas as pd
 
+from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.common.plugin_warnings import about_plugin
 from ksched.report.data.results import Results, Run
-from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 
 TABLE = "plugin_effects"
 HEADINGS = {

@@ -6,6 +6,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.accounting.arrays import Bools
+from ksched.common.limits import NODES
 from ksched.question import autoscaling_of
 from ksched.report.data.occupancy import REQUEST, mean_capacity, node_capacity, presence
 from ksched.report.data.results import RunTables, is_among, once_a_run
@@ -45,7 +46,7 @@ def largest_cluster(run: RunTables) -> tuple[int, dict[str, float]]:
 
 
 def _group_limits(run: RunTables) -> dict[str, int]:
-    """Map each group that can have nodes to their largest number."""
+    """Map each group that can have nodes to their largest number, or to the first if it has no limit."""
     costs = run.optional("node_costs")
     if costs is None:
         return {}
@@ -55,7 +56,8 @@ def _group_limits(run: RunTables) -> dict[str, int]:
         limits |= {name: group["max"] for name, group in options.get("groups", {}).items() if group.get("max")}
     recorded = run.optional("recorded_groups")
     if recorded is not None:
-        limits |= dict(zip(recorded["group"].tolist(), recorded["max"].tolist(), strict=True))
+        sizes = recorded["max"].where(recorded["max"] < NODES.maximum, recorded["start"])
+        limits |= dict(zip(recorded["group"].tolist(), sizes.tolist(), strict=True))
     return {name: limit for name, limit in limits.items() if limit}
 
 

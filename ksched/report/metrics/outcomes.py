@@ -20,8 +20,7 @@ from ksched.report.metrics.capacity import CAPACITY
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.metrics.fairness import FAIRNESS
 from ksched.report.metrics.fragmentation import fragmentation_final, fragmentation_ratio_final, idle_gpu_final
-from ksched.report.metrics.interruptions import evicted_pods, lost_pods, moved_pods_in_window
-from ksched.report.metrics.interruptions import moved_pods as moved_pods
+from ksched.report.metrics.interruptions import evicted_pods, lost_pods, moved_pods, moved_pods_in_window
 from ksched.report.metrics.jobs import JOB_COUNTS, goodput, wasted_work
 from ksched.report.metrics.needs import FILLED, TIMED
 from ksched.report.metrics.placement import PLACEMENT

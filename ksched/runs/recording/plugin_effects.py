@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 
 import pyarrow as pa
 
+from ksched.accounting.effect_names import FILTER_EFFECTS, SCORE_EFFECTS
 from ksched.framework import Framework
 from ksched.framework.decide.effects import EffectCounter
-from ksched.result_directory.layout import FILTER_EFFECTS, SCORE_EFFECTS
 
 _USUAL_SHARE = 1 / 200
 """A counted decision takes none of the cheaper routes, and so costs several others."""

@@ -22,7 +22,7 @@ def test_no_policy_exceeds_the_limit_and_further_pods_wait(policy, limit, starts
 
 def test_a_limit_makes_no_gang_and_only_inflation_ignores_it():
     trace = imported({"cpu": 1, "pods": [5, 2], "max_per_node": 2}, NODES)
-    assert ClusterTraits.of_trace(trace) == ClusterTraits(one_per_node=True)
+    assert ClusterTraits.of_trace(trace) == ClusterTraits(one_per_node=True, scheduler_names=frozenset())
     assert (left_out(trace), left_out(trace, "inflate")) == ({}, {"max_per_node": 1})
 
 
