@@ -13,7 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import cost_groups
 from ksched.report.answer.differences import differs_visibly
 from ksched.report.answer.leaders import gaps_beside
-from ksched.report.answer.record import Column
+from ksched.report.answer.record import SMALL_CHANGE, Column
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import chart, mapped, mark, number, tooltip, with_unit
@@ -107,7 +107,7 @@ def main_cost(comparison: Comparison, workload: str) -> Column | None:
         costs = [cost for cost, _ in means]
         if spread := max(costs) - min(costs):
             whole = max(*costs, _whole(comparison, workload, column))
-            weights[column] = (paid / whole, spread / whole)
+            weights[column] = (paid >= SMALL_CHANGE * max(costs), paid / whole, spread / whole)
     return max(weights, key=lambda column: weights[column], default=None)
 
 
