@@ -28,7 +28,14 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.limits import Limit, first_breach, require_measured
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, resolve_metrics
-from ksched.report.analysis.rules import Violation, combined, difference_in_rules, has_rule_tables, rules_of
+from ksched.report.analysis.rules import (
+    DIFFERENT_MOVES,
+    Violation,
+    combined,
+    difference_in_rules,
+    has_rule_tables,
+    rules_of,
+)
 from ksched.report.analysis.work import did_all_work, first_shortfall, rules_by_seed
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.data.windows import select_window
@@ -226,7 +233,10 @@ class Judge:
                 continue
             own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
             where = workload if len(grid.workloads) > 1 else None
-            if note := difference_in_rules(own, other):
+            note = difference_in_rules(own, other)
+            if note == DIFFERENT_MOVES:  # a search that sets only one of the two keys keeps its values
+                self._warnings[f"a candidate and the baseline {note}"] = None
+            elif note:
                 raise InputError(f"the candidate and the baseline {note}", where=where)
             if own.splits_gpu_shares and other.splits_gpu_shares is False:
                 raise InputError(

@@ -102,6 +102,8 @@ def test_a_plan_is_not_offered_if_the_scheduler_would_not_bind_its_pods(tmp_path
 
 
 def test_the_only_profile_takes_all_pods_whatever_its_name(tmp_path):
-    sized = SizedCluster(ksched.load_trace(cluster("ReplicaSet").write(tmp_path)), drain=True, max_pods=110)
-    configuration = ksched.load_configuration({"profiles": [{"schedulerName": "pack"}]})
-    assert Rehearsal(sized, configuration, [sized.present[NODES[0]]], 1, TieBreak.RANDOM).run() == []
+    profile = tmp_path / "pack.yaml"
+    profile.write_text("profiles: [{schedulerName: pack}]")
+    dump = cluster("ReplicaSet").write(tmp_path)
+    answers = ksched.capacity({"default": {}, "pack": profile}, dump, drain=True, progress=False).answers
+    assert answers["pack"].value == answers["default"].value < len(NODES)

@@ -53,6 +53,7 @@ def test_both_paths_give_equal_tables(seed):
 
 
 REGRESSIONS = {
+    "a gang is placed after an autoscaler has changed the nodes": (3, "gangs karpenter"),
     "a run ends although a descheduler keeps evicting a job and a service": (
         50681,
         "gangs multi_node_jobs node_selectors taints services endless_service node_churn coscheduling "

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.rules import HANDOVER, KEY, Rules, preempt_differently
+from ksched.report.analysis.rules import EVICTION_KEY, HANDOVER, KEY, Rules, move_differently, preempt_differently
 from ksched.report.analysis.work import TOLERANCE, rules_by_seed
 from ksched.report.page.numbers import listed
 
@@ -16,7 +16,20 @@ def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
     """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
     if conflict := _preemption_conflict(comparison, workloads):
         return f"{conflict}. Set {KEY}."
-    return _handover_conflict(comparison, workloads)
+    return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)
+
+
+def _move_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
+    for workload in workloads or comparison.workloads:
+        rules = _rules(comparison, workload)
+        fates: dict[str, list[str]] = {}
+        for policy, own in rules.items():
+            if any(move_differently(own, other) for other in rules.values()):
+                fates.setdefault(_FATES[tuple(sorted(own.moves.fates))], []).append(policy)
+        if fates:
+            outcomes = ", but ".join(f"{fate} under {listed(names)}" for fate, names in fates.items())
+            return f"moved jobs {outcomes}. Give autoscaling.{EVICTION_KEY} and {KEY} the same value."
+    return ""
 
 
 def _handover_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
@@ -62,6 +75,8 @@ def rule_warnings(comparison: Comparison) -> list[str]:
     found = []
     if conflict := _preemption_conflict(comparison):
         found.append(f"The rules differ: {conflict}. Set `{KEY}: resume` or `{KEY}: restart` in the experiment.")
+    if conflict := _move_conflict(comparison):
+        found.append(f"The rules differ: {conflict}")
     if conflict := _handover_conflict(comparison):
         found.append(f"The rules differ: {conflict}")
     for workload in comparison.workloads:

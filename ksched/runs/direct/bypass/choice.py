@@ -125,10 +125,9 @@ class DirectChoice:
             return None
         if self._cache.labels_read.version and any(self._cache.entry(pod) is not entry for pod in pods):
             return None
-        feasibility = entry.totals.feasibility
-        if not entry.totals.nodes_are_unchanged or not feasibility.counts_pods:
+        if not entry.totals.nodes_are_unchanged or not entry.totals.feasibility.counts_pods:
             return None
-        return feasibility.room()
+        return entry.totals.feasibility.room()
 
     def counts_any(self, pods: Sequence[PodView]) -> bool:
         """Return whether the plugins' effects on one of the pods are counted, which takes a scheduling cycle."""

@@ -1,0 +1,29 @@
+"""`defaults: auto` works with every feature, and changes no key that a scenario sets."""
+
+import pytest
+import yaml
+
+import ksched
+from ksched.experiments.expand import merge
+from tests.combinations.runner import draw_features, draw_scenario, refused_pair
+
+SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]
+
+
+@pytest.mark.slow
+@pytest.mark.sample(4)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed):
+    path = draw_scenario(seed, draw_features(seed)).write(tmp_path)
+    keys = yaml.safe_load(path.read_text())
+    del keys["primary"]
+    keys["axes"]["seed"] = keys["axes"]["seed"][:1]
+    path.write_text(yaml.safe_dump(keys | {"defaults": "auto"}, sort_keys=False))
+
+    sweep = ksched.run_experiment(path, tmp_path / "results", jobs=1, progress=False)
+    sweep.raise_failures()
+    resolved = sweep.results.experiment
+    assert merge(resolved, keys) == resolved
+    comparison = ksched.compare(sweep.results)
+    assert list(comparison.question.metrics) == sweep.results.plan["asks"]
+    assert not comparison.failed_metrics
