@@ -4,6 +4,7 @@ import pytest
 import yaml
 
 import ksched
+from ksched.documents import read_document
 from ksched.experiments.expand import merge
 from tests.combinations.runner import draw_features, draw_scenario, refused_pair
 
@@ -15,7 +16,7 @@ SEEDS = [seed for seed in range(60) if not refused_pair(draw_features(seed))]
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed):
     path = draw_scenario(seed, draw_features(seed)).write(tmp_path)
-    keys = yaml.safe_load(path.read_text())
+    keys = read_document(path, "experiment file").data
     del keys["primary"]
     keys["axes"]["seed"] = keys["axes"]["seed"][:1]
     path.write_text(yaml.safe_dump(keys | {"defaults": "auto"}, sort_keys=False))
