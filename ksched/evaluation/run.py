@@ -21,6 +21,7 @@ from ksched.experiments.sweep import Sweep, run_plan, warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.policies import names_of
+from ksched.policies.names import WITH_PREFERENCES
 from ksched.report.analysis.primary import NamedMetrics
 from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Function, Metric
@@ -214,7 +215,7 @@ def _with_roles(keys: dict[str, Any], given: Any) -> dict[str, Any]:
     policies: dict[str, Any] = {}
 
     def add(policy: Any) -> str:
-        if isinstance(policy, str) and policy in policies:
+        if isinstance(policy, str) and (policy in policies or policy.endswith(WITH_PREFERENCES)):
             return policy
         label = label_of_names(names_of(policy) or [policy]) if isinstance(policy, str) else label_of(policy)
         label = unused_label(label, policies)
@@ -229,6 +230,8 @@ def _with_roles(keys: dict[str, Any], given: Any) -> dict[str, Any]:
         baseline = add(keys["baseline"]["policy"])
         keys["baseline"] = {**keys["baseline"], "policy": baseline}
         policies = {baseline: policies[baseline], **policies}
+    if isinstance(keys.get("rivals"), str):
+        keys["rivals"] = [keys["rivals"]]
     if isinstance(keys.get("rivals"), list | tuple):
         keys["rivals"] = [add(rival) for rival in keys["rivals"]]
     if policies:

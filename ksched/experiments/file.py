@@ -40,6 +40,7 @@ from ksched.documents import Document, KeyPath, described, load_documents, read_
 from ksched.documents.yaml_dialect import dump
 from ksched.errors import InputError, nearest
 from ksched.experiments.tune_keys import TuneKeys
+from ksched.policies.names import WITH_PREFERENCES
 from ksched.power import EnergyOptions
 from ksched.result_directory.axes import check_axis, check_value
 from ksched.result_directory.layout import EXPORTS, RUN_COLUMNS
@@ -159,7 +160,8 @@ class ExperimentKeys(Options):
     )
     focus: list[str] = Field([], description="up to three policies under study, with which the report's finding begins")
     rivals: list[str] | None = Field(
-        None, description="with `defaults: auto`, the listed policies to beat; `[]` for none; default: shipped ones"
+        None,
+        description="with `defaults: auto`, the policies to beat, by label or name; `[]` for none",
     )
     studies: list[str] = Field(
         [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
@@ -220,6 +222,8 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         )
     _known(document, "studies", "rule", top.studies, RULES)
     axes = read_axes(document, top)
+    if top.defaults == "auto":
+        axes["policy"] = _with_named_policies(axes["policy"], top)
     if top.tune is not None:
         axes |= _searched(document, top.tune, axes)
     if "trace" not in axes:
@@ -243,17 +247,29 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         placed_again=top.placed_again,
         focus=_known(document, "focus", "policy", top.focus, axes["policy"].names),
         defaults=top.defaults,
-        rivals=_rivals(document, top, axes["policy"].names),
+        rivals=_rivals(document, top),
     )
 
 
-def _rivals(document: Document, top: ExperimentKeys, policies: list[str]) -> tuple[str, ...] | None:
+def _rivals(document: Document, top: ExperimentKeys) -> tuple[str, ...] | None:
     if top.rivals is None:
         return None
     if top.defaults != "auto":
         hint = "add 'defaults: auto', or name the policies under study with 'focus'"
         raise InputError("this key needs automatic defaults", where=document.where(("rivals",)), hint=hint)
-    return _known(document, "rivals", "policy", top.rivals, policies)
+    return tuple(top.rivals)
+
+
+def _with_named_policies(axis: Axis, top: ExperimentKeys) -> Axis:
+    """Add the baseline and the rivals that are only named, and not listed."""
+    values = {value.name: value for value in axis.values if value.at}
+    baseline = top.baseline.get("policy")
+    if baseline and baseline not in values:
+        values = {baseline: AxisValue(baseline, {"profile": baseline}, ("baseline", "policy")), **values}
+    for number, name in enumerate(top.rivals or ()):
+        if not name.endswith(WITH_PREFERENCES):
+            values.setdefault(name, AxisValue(name, {"profile": name}, ("rivals", number)))
+    return replace(axis, values=tuple(values.values()) or axis.values)
 
 
 def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict[str, Axis]:

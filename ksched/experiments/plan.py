@@ -356,6 +356,10 @@ class _Resolver:
                 completed.is_oracle,
                 completed.routes,
             )
+        try:
+            canonical_json(policy.canonical)
+        except ValueError:
+            raise InputError("an argument is infinite or NaN", where=where, hint="use a large number") from None
         self._policies[key] = policy
         return policy
 

@@ -40,12 +40,13 @@ class _CountingSession(RunSession):
     def trial(self) -> Trial:
         simulation = self._simulation
         count_effects(simulation.frameworks(), share=1)
-        pods: set[str | None] = set()
+        pods: set[tuple[str, int]] = set()
         example = None
         for step in range(1, _MOST_ATTEMPTS + 1):
             if self.over or len(pods) == _PODS:
                 break
-            pods.add(self.pod)
+            pod = self._held().pod
+            pods.add((pod.workload, pod.index))  # a replacement is the same pod of the workload
             # An empty cluster shows little, and the end of a short run is not known in advance.
             candidate = self.explain() if step.bit_count() == 1 else None
             decision = self.step()

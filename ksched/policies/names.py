@@ -14,6 +14,8 @@ from ksched.framework.configure.registry import FIT, SCORING_STRATEGIES
 from ksched.framework.normalizers import MAX_NODE_SCORE
 
 DEFAULT = "default"
+WITH_PREFERENCES = "+prefs"
+"""Ends the name of a rival that also gets the default scores for its workload's preferences."""
 DECIDING_WEIGHT = MAX_NODE_SCORE + 1
 """One point at this weight outweighs any score at weight 1, which thus only breaks ties."""
 

@@ -175,6 +175,7 @@ def _complete(simulation: Simulation, profile_plugins: bool, observer: str | Non
     warnings += output.warnings
     warnings = (*watch.warnings(output.tables["nodes"].num_rows), *warnings)
     facts = {
+        "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "own_plugins": watch.deciding_points(),
         "warned_plugins": sorted(watch.warned | simulation.unknown_names.warned),
     }

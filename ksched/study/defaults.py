@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ksched.common.significance import fewest_replicates
 from ksched.experiments.file import Experiment
-from ksched.policies.names import DEFAULT, QUEUE_POLICIES, fragment_of_names, implied_estimates
+from ksched.policies.names import DEFAULT, QUEUE_POLICIES, WITH_PREFERENCES, fragment_of_names, implied_estimates
 from ksched.policies.recorded_queues import KUEUE
 from ksched.question import (
     FEW_WAITING,
@@ -207,7 +207,8 @@ class _Resolution:
 
         share = self._fact(Fact.WAITS, Waits(1.0, 0.0)).share
         if share >= FEW_WAITING:
-            self._why_question = "jobs wait under the baseline"
+            is_known = Fact.WAITS in self._facts
+            self._why_question = "jobs wait under the baseline" if is_known else "assuming that jobs wait"
             return usual
         if any(policy.orders_jobs for policy in self._schedulers) and not self._stops().moves:
             self._probes_moves = Fact.STOPS in self._open_facts
@@ -454,7 +455,11 @@ class _Resolution:
 
     def _choose_rivals(self) -> None:
         self._rivals = [label for label in self._request.policies if label not in (self._baseline, *self._studied)]
-        if self._is_search or self._rivals or self._request.given.rivals is not None:
+        named = self._request.given.rivals
+        for name in named or ():
+            if name not in self._request.policies:
+                self._add_rival(name.removesuffix(WITH_PREFERENCES))
+        if self._is_search or self._rivals or named is not None:
             return
         if self._is_survey:
             names = self._shipped_policies()
@@ -515,19 +520,20 @@ class _Resolution:
 
     def _add_rival(self, name: str) -> None:
         names = name.split("+")
-        fragment = fragment_of_names(names)
+        given = self._request.given
+        fragment = fragment_of_names(names, given.folder, given.document.where(("rivals",)))
         fragment.pop("oracle", None)  # the replay has the estimates of all policies
         has_scores = "score" in fragment or not {DEFAULT, PACKING}.isdisjoint(names)
         if not has_scores:
             fragment = with_scores(fragment, self._baseline_scores)
         # A score that ignored the input's preferences would save nodes by that alone.
         elif (fair := with_preferences(fragment, self._preference_scores())) != fragment:
-            name = f"{name}+prefs"
+            name = name + WITH_PREFERENCES
             fragment = fair
         label = unused_label(name, self._draft.policies)
         self._draft.policies[label] = fragment
         self._rivals.append(label)
-        if _MOVER in names:
+        if _MOVER in names and self._studied:
             self._match_moves(label)
 
     def _preference_scores(self) -> frozenset[str]:

@@ -14,7 +14,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import FILE, SEED, TARGETS, Experiment, read_experiment
 from ksched.framework.configure import registry
 from ksched.policies import names_of
-from ksched.policies.names import implied_estimates
+from ksched.policies.names import WITH_PREFERENCES, implied_estimates
 from ksched.policies.recorded_queues import KUEUE, quota_policy
 from ksched.result_directory.layout import RUN_COLUMNS
 from ksched.study.arguments import parse_arguments, targets_of
@@ -167,8 +167,14 @@ def _set_policies(keys: _Options, study: TraceStudy) -> None:
     if focus:
         keys.set("--policy", ("focus",), focus)
     if study.rivals:
-        rivals = [_add_policy(keys, *_labelled(text, "--rival"), "--rival") for text in study.rivals]
+        rivals = [_add_rival(keys, text) for text in study.rivals]
         keys.set("--rival", ("rivals",), rivals)
+
+
+def _add_rival(keys: _Options, text: str) -> str:
+    if text.endswith(WITH_PREFERENCES):  # it depends on the trace, so the defaults build it
+        return text
+    return _add_policy(keys, *_labelled(text, "--rival"), "--rival")
 
 
 def _labelled(text: str, option: str) -> tuple[str, dict[str, Any]]:

@@ -89,7 +89,8 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
     done = cli("compare", "vms", "--policy", "gather.py", "-o", "out", "-j", "1", "--no-figures")
     assert done.code == 0, done.err
     experiment = load_experiment("out/experiment.yaml").document.data
-    assert "MostAllocated" in experiment["axes"]["policy"]["gather"]["plugins"]
+    fit = experiment["axes"]["policy"]["gather"]["args"]["NodeResourcesFit"]
+    assert fit["scoringStrategy"]["type"] == "MostAllocated"
     assert list(experiment["axes"]["policy"]) == ["MostAllocated", "gather", "Consolidate"]
 
     pods = ksched.open_results("out").table("pods", policy="gather", seed="0").dropna(subset="node")

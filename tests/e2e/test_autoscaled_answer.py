@@ -127,7 +127,8 @@ def test_no_metric_replaces_one_without_a_value(horizon, tmp_path):
     result = evaluate(jobs_of([0, 1], 3600), cloud(2), {"default": {}, "slow": OneNode}, **keys)
     assert (result.answer.column.metric, result.answer.obstacle) == ("makespan", Obstacle.UNDEFINED)
     assert "makespan" in repr(result)
-    assert str(result.answer) in result.report(tmp_path, figures=False).read_text("utf-8")
+    page = result.report(tmp_path, figures=False).read_text("utf-8")
+    assert all(sentence in page for sentence in str(result.answer).split(". "))
 
 
 def test_the_summary_keeps_a_replay_apart_from_its_periods():

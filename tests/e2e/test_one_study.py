@@ -265,3 +265,13 @@ def test_a_batch_under_an_autoscaler_is_judged_by_its_whole_bill():
     # Two nodes for two hours, or one of them only until it has been unneeded for ten minutes.
     assert (result.metric.name, result.other_value) == ("cost", pytest.approx(4, abs=0.01))
     assert result.value == pytest.approx(2 + 1 / 6, abs=0.02)
+
+
+def test_a_file_can_name_its_baseline_and_rivals_as_they_are_printed():
+    jobs = [{"submit": 0, "run": 1, "cpu": 1, "mem_gb": 1, "prefers": "disk=ssd"}]
+    write_trace(from_jobs(jobs, [{"name": "n", "cpu": 4, "mem_gb": 8, "labels": "disk=ssd"}]), Path("jobs"))
+    keys = {"policy": "keep.py", "baseline": {"policy": "default"}, "rivals": ["BestFit", "FirstFit+prefs"]}
+    Path("study.yaml").write_text(yaml.safe_dump({"name": "study", "defaults": "auto", "trace": "jobs", **keys}))
+    experiment = load_experiment("study.yaml")
+    assert experiment.axis_values["policy"] == ["default", "keep", "BestFit", "FirstFit+prefs"]
+    assert experiment.focus == ("keep",)

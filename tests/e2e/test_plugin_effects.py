@@ -137,6 +137,7 @@ def test_an_argument_is_set_or_swept_for_the_policy_under_study_alone(values, we
         ("--policy mine.py --arg weight=1 --arg weight=2", "set twice"),
         ("--policy mine.py --arg weight=1,high", "high"),
         ("--policy mine.py+other.py --arg weight=1", "Mine.weight or Other.weight"),
+        ("--policy mine.py --arg weight=0,inf", "infinite"),
         ("--arg weight=1", "add --policy"),
     ],
 )
@@ -146,3 +147,24 @@ def test_a_wrong_argument_is_refused_before_any_run(cli, words, message):
     done = cli("compare", "jobs", *words.split(), "-o", "out")
     assert done.complains(message), done.err
     assert not Path("out").exists()
+
+
+@pytest.mark.slow
+def test_a_full_screen_still_shows_the_mistake_of_each_plugin(cli):
+    policies = [
+        plugin(f"70 * {USED} + 30 * (nodes.rows < 6)", name="Cut"),
+        plugin('100 * (nodes.label("disk") == "SSD")', name="Upper"),
+        plugin('nodes.rows * pod.prefers("disks", "ssd")', name="Key"),
+    ]
+    words = [word for policy in policies for word in ("--policy", policy)]
+    done = cli("compare", "jobs", *words, "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
+    screen = " ".join(done.out.split())
+    assert all(text in screen for text in ("BestOnlyNormalizer", 'did you mean "ssd"', "no pod prefers")), screen
+
+
+@pytest.mark.slow
+def test_a_lone_score_that_reads_preferences_is_not_said_to_ignore_them(capfd):
+    # Only six of the eight pods that prefer an SSD can have one.
+    jobs = pd.DataFrame({"submit": 0, "run": 9, "cpu": 64, "mem_gb": 1, "prefers": ["disk=ssd"] * 8 + [""]})
+    evaluate(plugin('100 * ((nodes.label("disk") == "ssd") == pod.prefers("disk", "ssd"))'), jobs, nodes=NODES)
+    assert "does not score" not in capfd.readouterr().err

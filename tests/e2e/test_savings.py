@@ -193,7 +193,7 @@ def test_a_separate_period_has_only_its_own_replicas(history):
     assert [replicas[seed] for seed in ("1", "4", "7")] == [4, 5, 4]
 
 
-def test_an_autoscaler_works_on_any_trace_and_a_moved_machine_keeps_its_end(cli):
+def test_an_autoscaler_works_on_any_trace_and_an_evicted_job_starts_again(cli):
     # The short job fills a node, so the two long ones land apart. Then one of them can move.
     jobs = pd.DataFrame({"submit": [0, 1, 2, 7200], "run": [9000, 600, 9000, 1], "cpu": [1, 7, 1, 1], "mem_gb": 1})
     nodes = pd.DataFrame({"name": ["a", "b", "c"], "cpu": 8, "mem_gb": 32, "price": 2})
@@ -202,9 +202,10 @@ def test_an_autoscaler_works_on_any_trace_and_a_moved_machine_keeps_its_end(cli)
     assert done.code == 0, done.err
     results = ksched.open_results("out")
     assert ksched.compare(results).answer.column.metric == "cost_provisioned"
-    ends_s = results.table("jobs", policy="MostAllocated")["t_end_us"] / 1e6
-    assert len(results.table("pods", policy="MostAllocated")) == 5
-    assert sorted(ends_s)[-2:] == pytest.approx([9000, 9002], abs=1)
+    pods = results.table("pods", policy="MostAllocated")
+    assert len(pods) == 5
+    (replacement,) = pods[pods["incarnation"] == 1].itertuples()
+    assert (replacement.t_end_us - replacement.t_scheduled_us) / 1e6 == pytest.approx(9000, abs=1)
 
 
 def test_an_objective_enforces_a_limit():

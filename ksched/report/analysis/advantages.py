@@ -112,6 +112,9 @@ def _serves_it_itself(policy: str, score: str, by_policy: dict[str, list[Run]]) 
     if score not in _MEASURES or not any(run.facts.get("has_own_score") for run in by_policy[policy]):
         return False
     keeping = [runs for runs in by_policy.values() if not any(score in run.facts.get("unscored", ()) for run in runs)]
+    # Without such a policy, nothing shows how many preferences can be met.
+    if not keeping and score == "NodeAffinity" and any(run.facts.get("reads_preferences") for run in by_policy[policy]):
+        return True
     usual = max((_missed(runs, score) for runs in keeping), default=0.0)
     # A sweep may include a weight that switches the preference off.
     variants: dict[frozenset[tuple[str, str]], list[Run]] = {}

@@ -25,7 +25,6 @@ _FEWEST_DECISIONS = 10
 """Fewer say too little about a plugin."""
 _OFTEN = 0.01
 """A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
-_FEWEST_TRUNCATED = 3
 
 
 def shares_of(counts: pd.DataFrame) -> pd.DataFrame:
@@ -95,7 +94,7 @@ def warnings_of(
         had_effect = row["rejected_some"] > 0 or row["decided"] > 0
         if name in explained and not had_effect:
             continue
-        if row["truncated"] >= max(_OFTEN, _FEWEST_TRUNCATED / row["decisions"]):
+        if row["truncated"] >= _OFTEN:
             warnings[name, row["point"]] = about_plugin(name, _truncation(row))
         elif not had_effect:
             warnings[name, row["point"]] = about_plugin(name, _no_effect(row))
@@ -113,7 +112,7 @@ def _truncation(row: Mapping[Any, Any]) -> str:
 def _no_effect(row: Mapping[Any, Any]) -> str:
     sample = f"in {row['decisions']:,} sampled decisions"
     if row["point"] == "filter":
-        advice = "check its condition and its units: CPU is in millicores, and memory in bytes"
+        advice = "if this workload should reach its limit, check the units: CPU is in millicores, and memory in bytes"
         return f"{sample}, its filter rejected no node that the filters before it had kept; {advice}"
     if row["tied"] == 1:
         return f"{sample}, it gave all feasible nodes the same score; check that what it reads differs between nodes"

@@ -14,8 +14,9 @@ from rich.console import Console, Group, RenderableType
 from rich.text import Text
 
 from ksched.common.nouns import count
-from ksched.common.plugin_warnings import not_printed
+from ksched.common.plugin_warnings import is_about_plugin, not_printed
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.plugin_effects import effect_warnings
 from ksched.report.answer.columns import cells_of, column_name, differs
 from ksched.report.answer.differences import bound_of, from_baseline, gap_closed, recorded_value
 from ksched.report.answer.record import Column, Difference, Significance
@@ -35,6 +36,7 @@ from ksched.result_directory.layout import CELL
 MOST_LINES = 26
 """With the lines about the runs and the report's path, the command prints at most 30. A sweep adds a line per value."""
 _MOST_POLICIES = 8
+_MOST_MISTAKES = 4
 _FEWEST_POLICIES = 3
 _MOST_VARIANTS = 12
 _TITLE = 14
@@ -74,6 +76,14 @@ class _Block(NamedTuple):
     rows: Sequence[_Row]
 
 
+def _about_plugins(comparison: Comparison, warnings: Sequence[str]) -> list[str]:
+    """Select the warnings of a plugin that had no effect, was truncated, or read what the input lacks."""
+    runs = [run for run in comparison.results.finished if run.facts.get("warned_plugins")]
+    texts = {text for run in runs for text in run.facts["warnings"] if is_about_plugin(text)}
+    texts.update(effect_warnings(comparison.results))
+    return [warning for warning in warnings if any(text.casefold() in warning.casefold() for text in texts)]
+
+
 def one_screen(comparison: Comparison, width: int) -> RenderableType:
     """Summarize a comparison in at most :data:`MOST_LINES` lines, leaving out what matters least."""
     answer = answer_lines(comparison)
@@ -87,6 +97,10 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
         warnings = validity.warnings(comparison, with_notes=False, short=import_warnings.short_texts(comparison))
         notes = []
     warnings = not_printed(warnings)
+    # A mistake in a plugin can void the answer, so these are shown even if the screen is full.
+    mistakes = _about_plugins(comparison, warnings)[:_MOST_MISTAKES]
+    warnings = [text for text in warnings if text not in mistakes]
+    all_warnings -= len(mistakes)
     losses = import_warnings.history_losses(comparison)
     notes = [*filter(None, [scope(comparison)]), *_objections(comparison), *notes]
     # These are never left out: the result holds only for that part of the public trace.
@@ -96,7 +110,7 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     side_effects = _side_effects(comparison, width)
 
     def screen(shown_blocks: int, shown_warnings: int, shown_notes: int) -> Group:
-        lines = [Text(f"! {text}", style="yellow") for text in warnings[:shown_warnings]]
+        lines = [Text(f"! {text}", style="yellow") for text in (*mistakes, *warnings[:shown_warnings])]
         if losses and shown_warnings < len(warnings):
             lines.append(Text(f"! The history is incomplete: {listed(losses)}.", style="yellow"))
         if omitted := all_warnings - shown_warnings:
