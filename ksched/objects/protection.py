@@ -16,7 +16,7 @@ from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.daemons import belongs_to_node
-from ksched.objects.wellknown import MIRROR_POD
+from ksched.objects.wellknown import MIRROR_POD, NODE_POOL_LABEL
 
 SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 """Pod annotation: "true" always allows eviction, "false" forbids it, "on-completion" waits for the pod."""
@@ -39,7 +39,7 @@ REMOVAL_TAINTS = {
     "karpenter.sh/disruption": "karpenter",  # before 1.0
 }
 """The autoscaler, by the taint with which it closes a node before it drains it."""
-AUTOSCALER_MARKS = {**REMOVAL_TAINTS, CANDIDATE: "cluster-autoscaler", "karpenter.sh/nodepool": "karpenter"}
+AUTOSCALER_MARKS = {**REMOVAL_TAINTS, CANDIDATE: "cluster-autoscaler", NODE_POOL_LABEL: "karpenter"}
 """The autoscaler, by a taint or label of the nodes that it manages."""
 WAS_BARE = "ksched.dev/had-no-controller"
 """Annotation of a pod that had no controller in its cluster, even if a replay runs it through a Job."""

@@ -42,6 +42,7 @@ def history_losses(comparison: Comparison) -> list[str]:
                 "no-initial-state": "no snapshot",
                 "unmatched-pods": f"{count(number, 'pod', ',')} without a match",
                 "unmatched-nodes": f"{count(number, 'node', ',')} without a match",
+                "guessed-instance-types": f"{count(number, 'node', ',')} of a guessed or unknown type",
                 "missing-metrics": f"{count(number, 'missing metric')} ({first_of(warning.get('names') or (), 2)})",
                 "recording-gaps": count(number, "gap", ","),
             }

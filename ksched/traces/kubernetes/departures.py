@@ -27,12 +27,12 @@ _FAILURE_TAINTS = (
     "node.cloudprovider.kubernetes.io/shutdown",
     "cloud.google.com/impending-node-termination",
 )
-_EVICTED = "EvictionByEvictionAPI"
+EVICTED = "EvictionByEvictionAPI"
 _LOST = ("DeletionByTaintManager", "DeletionByPodGC", "TerminationByKubelet")
 _TOLERATION_S = EVICTION_US / 1e6
 _CLEANUP_S = 120
 """The time in which a kubelet that has returned, or the garbage collector, reports the pods that were lost."""
-_DRAIN_S = 600
+DRAIN_S = 600
 """The longest time that cluster-autoscaler gives a pod to terminate."""
 _PROVISION_S = 900
 """The longest time that cluster-autoscaler waits for a node."""
@@ -93,7 +93,7 @@ class NodeLife:
             return Departure.CRASH
         if cordon is not None:
             return self._drain_kind(cordon, self._evicted(cordon))
-        if any(pod.disruption == _EVICTED for pod in self._running(self._end - _CLEANUP_S, self._end)):
+        if any(pod.disruption == EVICTED for pod in self._running(self._end - _CLEANUP_S, self._end)):
             return Departure.DRAIN
         return Departure.SCALE_DOWN
 
@@ -161,15 +161,15 @@ class NodeLife:
         pods = self._running(cordon.begin - RESOLUTION_S, cordon.end)
         last = math.inf if cordon.end == self._end else cordon.end + RESOLUTION_S
         ended = [pod for pod in pods if pod.end is not None and pod.end <= last]
-        if evicted := [pod for pod in ended if pod.disruption == _EVICTED]:
+        if evicted := [pod for pod in ended if pod.disruption == EVICTED]:
             return evicted
         # No reason was recorded. Unlike users and rollouts, a drain deletes all pods within a short time.
         emptied = max(map(_end_of, pods), default=math.inf)
-        is_prompt = emptied <= cordon.begin + _DRAIN_S or emptied >= cordon.end - _DRAIN_S
+        is_prompt = emptied <= cordon.begin + DRAIN_S or emptied >= cordon.end - DRAIN_S
         if not is_prompt or emptied > min(cordon.end, self._observed_until) + RESOLUTION_S:
             return []
         deleted = [pod for pod in ended if pod.state == "killed" and pod.disruption is None]
-        return [pod for pod in deleted if _end_of(pod) >= emptied - _DRAIN_S]
+        return [pod for pod in deleted if _end_of(pod) >= emptied - DRAIN_S]
 
     def _is_by_autoscaler(self, cordon: _Period) -> bool:
         return any(cordon.begin <= removal.begin <= cordon.end for removal in self._removals)

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ksched.objects.wellknown import NODE_POOL_LABEL
+
 Marks = tuple[tuple[str, str | None], ...]
 
 POOL_LABELS = (
     *("cloud.google.com/gke-nodepool", "eks.amazonaws.com/nodegroup", "alpha.eksctl.io/nodegroup-name"),
-    *("kubernetes.azure.com/agentpool", "agentpool", "karpenter.sh/nodepool", "kops.k8s.io/instancegroup"),
+    *("kubernetes.azure.com/agentpool", "agentpool", NODE_POOL_LABEL, "kops.k8s.io/instancegroup"),
     *("doks.digitalocean.com/node-pool", "worker.gardener.cloud/pool", "lke.linode.com/pool-id"),
     *("nodepool", "node-pool", "nodegroup", "node-group", "pool"),
 )

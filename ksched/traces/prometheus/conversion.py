@@ -20,13 +20,14 @@ from ksched.objects.manifests import no_collections
 from ksched.objects.wellknown import DISRUPTION_TARGET, FAILED, SUCCEEDED
 from ksched.traces.formats.raw_files import provenance
 from ksched.traces.kubernetes.cluster_record import NODE_BOUND, ClusterRecord
+from ksched.traces.kubernetes.departures import EVICTED
 from ksched.traces.kubernetes.history import History, gap_warning
 from ksched.traces.kubernetes.initial_state import read_snapshot
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import RESOLUTION_S
 from ksched.traces.prometheus.client import Access, Client
 from ksched.traces.prometheus.coverage import Coverage, find_coverage
-from ksched.traces.prometheus.evictions import EVICTED, Disruption, Evictions, Life
+from ksched.traces.prometheus.evictions import Disruption, Evictions, Life
 from ksched.traces.prometheus.losses import warn_of_metrics, warn_of_nodes, warn_of_pods, warn_of_types
 from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_manifests import NodeManifests

@@ -16,15 +16,12 @@ from typing import NamedTuple
 from ksched.objects.protection import REMOVAL_TAINTS
 from ksched.objects.wellknown import UNREACHABLE_TAINT
 from ksched.traces.kubernetes.cluster_record import NODE_BOUND
+from ksched.traces.kubernetes.departures import DRAIN_S, EVICTED
 from ksched.traces.kubernetes.states import RESOLUTION_S
 from ksched.traces.nodes import CORDON_TAINT, NOT_READY_TAINT
 from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.node_series import TAINTS, NodeSeries, Period, SeenNode
 from ksched.traces.prometheus.pod_series import SeenPod
-
-EVICTED = "EvictionByEvictionAPI"
-_DRAIN_S = 600
-"""The longest time that cluster-autoscaler gives a pod to terminate."""
 
 
 class Life(NamedTuple):
@@ -100,7 +97,7 @@ class Evictions:
         if pod.last_seen > life.last:
             return "DeletionByPodGC"
         # A whole drain fits between two scrapes, and a server may not keep the taints.
-        unobserved_s = 0 if TAINTS in self._nodes.metrics else _DRAIN_S
+        unobserved_s = 0 if TAINTS in self._nodes.metrics else DRAIN_S
         return EVICTED if pod.last_seen >= life.last - unobserved_s else None
 
     def _is_drain(self, pod: SeenPod, cordon: Period) -> bool:
@@ -110,7 +107,7 @@ class Evictions:
         emptied = max(ends, default=math.inf)
         if emptied > self._coverage.scrape_after(cordon.last):
             return False
-        return pod.last_seen <= cordon.first + _DRAIN_S or pod.last_seen >= emptied - _DRAIN_S
+        return pod.last_seen <= cordon.first + DRAIN_S or pod.last_seen >= emptied - DRAIN_S
 
 
 def _succession(pod: SeenPod) -> Hashable:

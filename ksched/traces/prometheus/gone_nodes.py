@@ -21,8 +21,10 @@ from ksched.objects.machinery.selectors import DOES_NOT_EXIST
 from ksched.objects.wellknown import (
     ARCH_LABEL,
     BETA_ZONE_LABEL,
+    CAPACITY_TYPE_LABEL,
     HOSTNAME_LABEL,
     INSTANCE_TYPE_LABEL,
+    NODE_POOL_LABEL,
     OS_LABEL,
     REGION_LABEL,
     ZONE_LABEL,
@@ -30,7 +32,6 @@ from ksched.objects.wellknown import (
 from ksched.traces.kubernetes.vendor_labels import POOL_LABELS
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.prometheus.label_evidence import Evidence, Requirement, Selector, Term, equal_to
-from ksched.traces.prometheus.names import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL
 from ksched.traces.prometheus.node_series import Taint
 
 _GROUPS = {

@@ -7,12 +7,18 @@ from collections.abc import Iterable, Mapping
 
 from ksched.objects.gpu import GPU_RESOURCES, MODEL_LABELS
 from ksched.objects.resources import shown
-from ksched.objects.wellknown import ARCH_LABEL, INSTANCE_TYPE_LABEL, OS_LABEL, REGION_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import (
+    ARCH_LABEL,
+    CAPACITY_TYPE_LABEL,
+    INSTANCE_TYPE_LABEL,
+    NODE_POOL_LABEL,
+    OS_LABEL,
+    REGION_LABEL,
+    ZONE_LABEL,
+)
 from ksched.traces.kubernetes.reduction import Json, at, selected_labels
 from ksched.traces.kubernetes.vendor_labels import POOL_LABELS
 
-NODE_POOL_LABEL = "karpenter.sh/nodepool"
-CAPACITY_TYPE_LABEL = "karpenter.sh/capacity-type"
 _OF_KARPENTER = (
     NODE_POOL_LABEL,
     CAPACITY_TYPE_LABEL,

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from ksched.objects import Node, Quantity
 from ksched.objects.protection import KARPENTER_TAINT, REMOVAL_TAINTS
-from ksched.objects.wellknown import HOSTNAME_LABEL, INSTANCE_TYPE_LABEL
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL, INSTANCE_TYPE_LABEL, NODE_POOL_LABEL
 from ksched.traces.kubernetes.node_history import NodeHistory
 from ksched.traces.kubernetes.reduction import Json, at
 from ksched.traces.nodes import CORDON_TAINT
@@ -20,7 +20,7 @@ from ksched.traces.prometheus.coverage import Coverage
 from ksched.traces.prometheus.gone_nodes import GoneNodes, Machine, Size
 from ksched.traces.prometheus.label_evidence import PodSelectors, Selector
 from ksched.traces.prometheus.losses import NodeGuesses
-from ksched.traces.prometheus.names import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL, Names
+from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_series import TAINTS, NodeSeries, Period, SeenNode, Taint
 
 

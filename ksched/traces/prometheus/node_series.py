@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ksched.objects.wellknown import ZONE_LABEL
+from ksched.objects.wellknown import NODE_POOL_LABEL, ZONE_LABEL
 from ksched.traces.nodes import CORDON_TAINT, NOT_READY_TAINT
 from ksched.traces.prometheus.coverage import Coverage
-from ksched.traces.prometheus.names import NODE_POOL_LABEL, Names
+from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.pod_series import prefixed_labels
 from ksched.traces.prometheus.queries import Labels, Queries, Span, own_label
 

@@ -10,12 +10,11 @@ from pydantic import Field, field_validator
 
 from ksched.common.options import Options
 from ksched.objects.machinery.quantity import Quantity
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, NODE_POOL_LABEL
 from ksched.sim.delays import Duration
 from ksched.sim.kernel import HOUR, SECOND
 from ksched.traces.pod_metadata import label_text
 
-NODE_POOL_LABEL = "karpenter.sh/nodepool"
-CAPACITY_TYPE_LABEL = "karpenter.sh/capacity-type"
 _BUDGET = re.compile(r"(100|[0-9]{1,2})%|[0-9]+")
 
 

@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.options import CAPACITY_TYPE_LABEL, KarpenterOptions
+from ksched.features.autoscaling.karpenter.options import KarpenterOptions
 from ksched.features.autoscaling.offerings import TOPOLOGY_FILTERS, Offerings, selected_keys
 from ksched.features.autoscaling.snapshot import ClusterSnapshot, kind_of
 from ksched.objects import CPU, MEMORY
@@ -22,7 +22,7 @@ from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
 from ksched.objects.resources import amount
-from ksched.objects.wellknown import HOSTNAME_LABEL
+from ksched.objects.wellknown import CAPACITY_TYPE_LABEL, HOSTNAME_LABEL
 from ksched.tables import PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
