@@ -13,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.objects.protection import AUTOSCALER_MARKS, REMOVAL_TAINTS, protecting_annotation
+from ksched.objects.wellknown import INSTANCE_TYPE_LABEL, OS_LABEL
 from ksched.traces.kubernetes.vendor_labels import CONTROL_PLANE, VIRTUAL_NODE, has_mark
 from ksched.traces.nodes import Lifetime, node_lifetimes, node_names, node_of_row
 from ksched.traces.pools import NodePools, Row, pool_label
@@ -85,8 +86,7 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
     for life in node_lifetimes(trace):
         if not pools.is_tied[life.row] and _is_replaceable(trace, pools.rows[life.row]):
             members[int(pools.pool[life.row])].append(life)
-    start_ups_s = _medians(pools, "startUpSeconds")
-    joins_s = _medians(pools, "joinSeconds")
+    orders = list(map(_Order.of, pools.rows))
     scaled = []
     for number, lives in members.items():
         rows = [pools.rows[life.row] for life in lives]
@@ -97,7 +97,6 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
         has_grown = sizes[-1] > sizes[0] or (max(sizes) > sizes[0] and Departure.DRAIN not in departures)
         if not (every or is_marked or has_grown or departures == {Departure.SCALE_DOWN}):
             continue
-        label = pool_label(dict(rows[0]["labels"] or ()))
         zones = sorted({pools.zones[life.row] for life in lives})
         for zone in zones:
             in_zone = [life for life in lives if pools.zones[life.row] == zone]
@@ -109,8 +108,8 @@ def scaled_pools(trace: Trace, every: bool = False) -> list[ScaledPool]:
                 nodes=[name for row in numbers for name in node_names(pools.rows[row])],
                 machine=pools.new_node(numbers),
                 sizes=list(history.values()),
-                start_up_s=start_ups_s.get(label, start_ups_s.get(None)),
-                join_s=joins_s.get(label, joins_s.get(None)),
+                start_up_s=_median(orders, rows[0], "startUpSeconds"),
+                join_s=_median(orders, rows[0], "joinSeconds"),
                 shows_minimum=not every and _longest_at(history, min, _idle_periods(trace, in_zone)) > _IDLE_US,
                 shows_maximum=not every and _longest_at(history, max, _waits(trace, numbers)) > _PROVISION_US,
             )
@@ -127,14 +126,33 @@ def _is_replaceable(trace: Trace, row: Row) -> bool:
     return protecting_annotation(node_of_row(trace, row, row["name"])) is None
 
 
-def _medians(pools: NodePools, detail: str) -> dict[str | None, float]:
-    """Return the median of a detail for each pool label, whatever the machine type, and under None for all nodes."""
-    samples: defaultdict[str | None, list[float]] = defaultdict(list)
-    for row in pools.rows:
-        if (value := json.loads(row["details"] or "{}").get(detail)) is not None:
-            for label in {pool_label(dict(row["labels"] or ())), None}:
-                samples[label].append(value)
-    return {label: statistics.median_low(values) for label, values in samples.items()}
+class _Order(NamedTuple):
+    """What was ordered for a node: its pool's label, and its type and system. The details say how long it took."""
+
+    pool: str | None
+    machine: tuple[str, str | None] | None
+    details: Mapping[str, float]
+
+    @classmethod
+    def of(cls, row: Row) -> _Order:
+        labels = dict(row["labels"] or ())
+        machine = None
+        if INSTANCE_TYPE_LABEL in labels:
+            machine = (labels[INSTANCE_TYPE_LABEL], labels.get(OS_LABEL))
+        return cls(pool_label(labels), machine, json.loads(row["details"] or "{}"))
+
+    def is_like(self, other: _Order) -> bool:
+        """Return whether they share a pool or a machine: cluster-autoscaler often has a small pool for each zone."""
+        return self.pool == other.pool or (self.machine is not None and self.machine == other.machine)
+
+
+def _median(orders: Sequence[_Order], row: Row, detail: str) -> float | None:
+    """Return the median of a detail over the nodes like this one, or else over all that have it."""
+    known = [order for order in orders if detail in order.details]
+    if not known:
+        return None
+    alike = list(filter(_Order.of(row).is_like, known))
+    return statistics.median_low(order.details[detail] for order in alike or known)
 
 
 def _idle_periods(trace: Trace, lives: Sequence[Lifetime]) -> list[tuple[int, int]]:
