@@ -18,6 +18,7 @@ from ksched.errors import InputError
 from ksched.traces.formats.recording import VERSION, reading_line, recorded_lines
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
+from ksched.traces.kubernetes.fixed_values import marks_of
 from ksched.traces.kubernetes.inventory import is_needed
 from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_object
@@ -38,6 +39,8 @@ class _Known(NamedTuple):
     digest: int
     heading: Json | None
     """The apiVersion, kind and metadata of a queueing object, which the line of its deletion repeats."""
+    marks: int | None
+    """A hash of a pod's labels and protections."""
 
 
 def name_of(kind: GroupKind) -> str:
@@ -64,27 +67,29 @@ def _submission(manifest: Json, *, is_first: bool) -> Json:
     return {**picked(manifest, ("apiVersion", "kind")), "metadata": metadata, "spec": spec, "status": status}
 
 
-def _reduced(manifest: Json, *, is_first: bool) -> Json:
+def _reduced(manifest: Json, *, is_whole: bool) -> Json:
     """Reduce an object to what its line holds."""
     manifest = allowed(manifest)
     if manifest["kind"] == "Node":
         return node_state(manifest)
     if GroupKind.of(manifest) in SUBMISSIONS:
-        return _submission(manifest, is_first=is_first)
+        return _submission(manifest, is_first=is_whole)
     if manifest["kind"] != "Pod":
         kept = reduced_object(manifest)
-        identity = IDENTITY if GroupKind.of(manifest) in KUEUE_CONFIGURATION else ["uid"]
+        has_lifetime = GroupKind.of(manifest) in KUEUE_CONFIGURATION or manifest["kind"] == "PodDisruptionBudget"
+        identity = IDENTITY if has_lifetime else ["uid"]
         return {**kept, "metadata": kept["metadata"] | picked(manifest["metadata"], identity)}
     state = pod_state(manifest)
-    if not is_first:
+    if not is_whole:
         return {**state, "metadata": state["metadata"] | group_metadata(manifest)}
     meta = picked(manifest["metadata"], _RELATIONS)
     return {"apiVersion": "v1", **state, "metadata": state["metadata"] | meta, "spec": manifest["spec"]}
 
 
-def _known(reduced: Json) -> _Known:
+def _known(reduced: Json, earlier: _Known | None) -> _Known:
     kind = GroupKind.of(reduced)
     essence: Any = reduced
+    marks = earlier.marks if earlier else None
     if reduced["kind"] == "Node":
         essence = node_essence(reduced)
     elif reduced["kind"] == "Pod":
@@ -92,10 +97,12 @@ def _known(reduced: Json) -> _Known:
         has_ended = state["status"].get("phase") in END_STATES
         is_deleted = "deletionTimestamp" in state["metadata"]
         essence = state["spec"], has_ended, is_deleted, disruption_of(state), group_metadata(reduced)
+        if "apiVersion" in reduced:
+            marks = marks_of(reduced)
     elif kind in SUBMISSIONS:
         essence = _submission(reduced, is_first=False)
     heading = picked(reduced, ("apiVersion", "kind", "metadata")) if kind in _QUEUEING else None
-    return _Known(reduced["metadata"].get("uid"), hash(canonical(essence)), heading)
+    return _Known(reduced["metadata"].get("uid"), hash(canonical(essence)), heading, marks)
 
 
 class RecordingFile:
@@ -188,7 +195,8 @@ class RecordingFile:
             if line["type"] == "DELETED":
                 self._objects[name_of(kind)].pop(key_of(found), None)
             elif kind not in SUBMISSIONS or "spec" in found:  # a Job of version 0.5 has no spec, and is written again
-                self._objects[name_of(kind)][key_of(found)] = _known(found)
+                objects = self._objects[name_of(kind)]
+                objects[key_of(found)] = _known(found, objects.get(key_of(found)))
 
     def _write(self, line: Json) -> None:
         data = json.dumps({**line, "time": round(line["time"], 6)}, separators=(",", ":")).encode() + b"\n"
@@ -221,9 +229,10 @@ class RecordingFile:
                 self._vanish(kind, key, since)
                 known = None
             if kind in ("Pod", "Node") or group_kind in _QUEUEING or is_needed(manifest):
+                is_whole = known is None or (kind == "Pod" and marks_of(manifest) != known.marks)
                 with keeping_annotations(self._annotations):
-                    reduced = _reduced(manifest, is_first=known is None)
-                if change == "DELETED" or _known(reduced) != known:
+                    reduced = _reduced(manifest, is_whole=is_whole)
+                if change == "DELETED" or _known(reduced, known) != known:
                     self._write({"type": change, "time": time.time(), "object": reduced, "versions": versions})
             self.versions |= versions
 

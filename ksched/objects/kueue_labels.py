@@ -22,7 +22,7 @@ SOURCE_NAMESPACE: Final = "ksched.dev/namespace"
 WORKLOAD_PRIORITY: Final = "ksched.dev/workload-priority"
 """Annotation of such pods: the priority that their Workload had. It counts unless their priority class is known."""
 QUEUE_ABSENCES: Final = "ksched.dev/absent-s"
-"""Annotation of a history's queue or Cohort: the times at which it vanishes and appears in turn."""
+"""Annotation of a history's queue, Cohort or disruption budget: the times at which it vanishes and appears in turn."""
 ALWAYS_ADMITS: Final = "ksched.dev/always-admits"
 """Annotation of such a queue in a resampled or faster trace, whose jobs may fall outside its lifetime."""
 

@@ -19,7 +19,7 @@ from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.priorities import END, OBSERVE, SUBMIT
 from ksched.errors import InputError
 from ksched.framework import Decision
-from ksched.objects import KubeObject, Pod
+from ksched.objects import KubeObject, Pod, PodDisruptionBudget
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.estimates import learned_estimates
 from ksched.runs.jobs.dependencies import Dependencies
@@ -168,7 +168,9 @@ class Timestamp(Driver):
         if self.options.get("start") == "recorded":
             self._start = RecordedStart(cluster.api, cluster.scheduler.cache.table)
         self._schedule_daemon_sets()
-        scales = OwnerScales(cluster.api.client("trace"), self._source.objects)
+        for time_ns, old, new in self._source.budget_changes:
+            self.kernel.call_at(max(time_ns, self.kernel.now), self._change_budget, old, new, priority=SUBMIT)
+        scales = OwnerScales(cluster.api.client("trace"), self._source)
         self._scales = scales if scales.is_needed else None
         if self._scales is not None:
             ledger.on_closed.append(self._scales.closed)
@@ -204,6 +206,15 @@ class Timestamp(Driver):
             if end_ns is not None:
                 due = max(end_ns, begin_ns + 1, self.kernel.now)
                 self.kernel.call_at(due, self.client.delete_objects, [daemon_set], priority=END)
+
+    def _change_budget(self, old: PodDisruptionBudget | None, new: PodDisruptionBudget | None) -> None:
+        if new is None:
+            assert old is not None
+            self.client.delete_objects([old])
+        elif old is None:
+            self.client.create(new, _must_succeed)
+        else:
+            self.client.patch(type(new), new.namespace, new.name, lambda stored: stored.replaced(spec=new.spec))
 
     def _wait_for_next(self) -> None:
         arrival = next(self._arrivals, None)

@@ -7,12 +7,12 @@ right in every stored history, and in every cut or draw of one.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
 
 from ksched.cluster.apiserver.client import Client
 from ksched.framework.listers import Listers
 from ksched.framework.preempt.budgets import budgets_selecting
 from ksched.objects import KubeObject, Pod, PodDisruptionBudget
+from ksched.runs.source import Source
 from ksched.traces.kubernetes.inventory import SERVICE_OWNERS
 from ksched.traces.replay import Arrival
 
@@ -20,16 +20,16 @@ from ksched.traces.replay import Arrival
 class OwnerScales:
     """Scales the owners whose pods such a budget selects. Scaling the others would cost writes that nothing reads."""
 
-    def __init__(self, client: Client, objects: Iterable[KubeObject]) -> None:
+    def __init__(self, client: Client, source: Source) -> None:
         self._client = client
         self._budgets = Listers()
         self._owners: dict[str | None, KubeObject] = {}
         self._replicas: Counter[str | None] = Counter()
         self._covered: set[str | None] = set()
-        for obj in objects:
-            if isinstance(obj, PodDisruptionBudget) and _reads_scale(obj):
-                self._budgets.put(obj)
-            elif obj.KIND in SERVICE_OWNERS:
+        for budget in filter(_reads_scale, source.budget_specs()):
+            self._budgets.put(budget)
+        for obj in source.objects:
+            if obj.KIND in SERVICE_OWNERS:
                 self._owners[obj.metadata.uid] = obj
 
     @property

@@ -9,7 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from ksched.objects import KubeObject, Namespace, Node
+from ksched.objects import KubeObject, Namespace, Node, PodDisruptionBudget
 from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
@@ -20,7 +20,14 @@ from ksched.runs.run_spec import RunSpec, TraceWindow
 from ksched.tables import ExpectedPod, compile_spec
 from ksched.traces import Trace
 from ksched.traces.gpu_claims import claimable, claimable_node
-from ksched.traces.kubernetes.recorded import Daemon, daemons, idle_owner, recorded_objects
+from ksched.traces.kubernetes.recorded import (
+    BudgetChange,
+    Daemon,
+    budget_changes,
+    daemons,
+    idle_owner,
+    recorded_objects,
+)
 from ksched.traces.kubernetes.scheduler_names import with_profiles
 from ksched.traces.nodes import NodeChange, cluster_nodes, node_changes, published_objects
 from ksched.traces.replay import Replay
@@ -39,6 +46,16 @@ class Source(NamedTuple):
     daemons: tuple[Daemon, ...] = ()
     autoscaler: str | None = None
     """The autoscaler whose recorded decisions the nodes follow."""
+    budget_changes: tuple[BudgetChange, ...] = ()
+
+    def budget_specs(self) -> list[PodDisruptionBudget]:
+        """List a budget for each spec that applies at any time. They are numbered, since several may share a name."""
+        states = (*self.objects, *(change.new for change in self.budget_changes))
+        return [
+            obj.replaced(metadata=obj.metadata.replaced(name=str(number)))
+            for number, obj in enumerate(states)
+            if isinstance(obj, PodDisruptionBudget)
+        ]
 
     def nodes(self) -> list[Node]:
         """List the initial nodes."""
@@ -131,7 +148,8 @@ def trace_source(trace: Trace, options: str, seed: int, rows: bool = False) -> S
         owners = list(map(idle_owner, daemon_sets))
     published = published_objects(trace) if replay.node_ranks is None else ()
     initial = (*priority_classes(trace), *objects, *at_start, *published, *owners)
-    return Source(initial, replay, tuple(changes), tuple(daemon_sets), recorded_autoscaler(trace))
+    budgets = tuple(budget_changes(trace)) if replay.mode == "timestamp" else ()
+    return Source(initial, replay, tuple(changes), tuple(daemon_sets), recorded_autoscaler(trace), budgets)
 
 
 @per_trace

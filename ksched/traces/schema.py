@@ -372,7 +372,9 @@ OBJECTS = TableSchema(
     "Kubernetes objects that the scheduler reads beside nodes and pods: owners, Services, volumes, budgets.",
     (
         Column("kind", DICTIONARY, "The object's kind.", nullable=False),
-        Column("manifest", pa.utf8(), "JSON of the object. It exists throughout a replay.", nullable=False),
+        Column(
+            "manifest", pa.utf8(), "JSON of the object. Queues and budgets say when they are absent.", nullable=False
+        ),
     ),
 )
 

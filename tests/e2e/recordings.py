@@ -32,11 +32,11 @@ class Recording:
         if end is not None:
             self.add("DELETED", end, node)
 
-    def budget(self, service, unavailable):
+    def budget(self, service, unavailable, change="LISTED", hour=0):
         spec = {"maxUnavailable": unavailable, "selector": {"matchLabels": {"app": service}}}
         metadata = {"name": service, "namespace": "shop", "uid": f"budget-{service}"}
         self.add(
-            "LISTED", 0, {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
+            change, hour, {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
         )
 
     def pod(self, name, node, begin, end=None, *, cpu=1, service=None, kind="ReplicaSet", edit=None, wait=0):

@@ -149,7 +149,7 @@ class DirectCluster(AssembledCluster):
 
     def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
         self._source = source = setup_source(setup, direct=True)
-        budgets = [obj for obj in source.objects if isinstance(obj, PodDisruptionBudget)]
+        budgets = source.budget_specs()
         self.runs_kubelets = setup.is_timed and bool(source.daemons or budgets)
         self.has_workloads = is_cluster(setup.trace())
         super().__init__(setup, kernel)

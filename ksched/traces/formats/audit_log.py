@@ -251,10 +251,8 @@ class _Log:
             self._node(history, time, verb, name, request, whole)
         elif kind in SUBMISSIONS:
             self._submission(history, time, event, kind, whole)
-        elif kind in KUEUE_CONFIGURATION:
-            self._queue(history, time, event, kind, whole)
-        elif whole:
-            history.record.objects.add(whole)
+        else:
+            self._object(history, time, event, kind, whole)
 
     def _delete_collection(self, history: History, time: float, event: Mapping[str, Any], kind: GroupKind) -> None:
         reference, answer = event["objectRef"], event.get("responseObject") or {}
@@ -283,14 +281,14 @@ class _Log:
         if event["verb"] == "delete":
             history.submissions.delete(time, whole or named)
 
-    def _queue(
+    def _object(
         self, history: History, time: float, event: Mapping[str, Any], kind: GroupKind, whole: Json | None
     ) -> None:
         if whole is not None:
-            history.update_queue(time, whole, is_creation=event["verb"] == "create")
+            history.update_object(time, whole, is_creation=event["verb"] == "create")
         is_deleted = event["verb"] == "delete" or at(whole, "metadata.deletionTimestamp")
         if is_deleted and not at(whole, "metadata.finalizers"):  # Kueue keeps a queue until its workloads have ended
-            history.delete_queue(time, whole or {"kind": kind.kind, "metadata": event["objectRef"]})
+            history.delete_object(time, whole or {"kind": kind.kind, "metadata": event["objectRef"]})
 
     def _node(self, history: History, time: float, verb: str, name: str, request: Json, whole: Json | None) -> None:
         known = history.nodes.state(name)

@@ -1,8 +1,9 @@
 """Reader of the files that ``ksched record`` writes: a header, then one JSON object per line.
 
 Each line has a ``type`` and a Unix ``time``. ADDED, MODIFIED and DELETED come from a watch and LISTED from a list, all
-with an ``object``. Only the first line of a pod has its whole spec. A MARK says that the recorder was up to date, and
-a GAP that it was not, from ``since`` on. ``versions`` are the resource versions from which a recorder continues.
+with an ``object``. A pod is whole only in its first line, and when its labels or protections change.
+A MARK says that the recorder was up to date, and a GAP that it was not, from ``since`` on.
+``versions`` are the resource versions from which a recorder continues.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from ksched.traces.formats.raw_files import file_format, named_files, provenance
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
 from ksched.traces.kubernetes.history import History, gap_warning
 from ksched.traces.kubernetes.log_lines import TORN, is_torn, numbered_lines, reading
-from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import Json
 from ksched.traces.kubernetes.states import dated
 from ksched.traces.schema import RECORDING_SOURCE
@@ -111,12 +112,10 @@ def _take(history: History, time: float, line: Mapping[str, Any], caught_up: flo
         history.submissions.update(time, found, is_creation=change == "ADDED")
     elif GroupKind.of(found) in SUBMISSIONS:
         history.submissions.delete(time, found)
-    elif GroupKind.of(found) in KUEUE_CONFIGURATION and change != "DELETED":
-        history.update_queue(time, found, is_creation=change == "ADDED")
-    elif GroupKind.of(found) in KUEUE_CONFIGURATION:
-        history.delete_queue(time, found)
     elif change != "DELETED":
-        history.record.objects.add(found)
+        history.update_object(time, found, is_creation=change == "ADDED")
+    else:
+        history.delete_object(time, found)
 
 
 FORMAT = file_format(

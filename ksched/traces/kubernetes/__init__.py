@@ -8,6 +8,7 @@ Where to change what:
   builds the jobs.
 - To change a history's queues: ``queue_configuration.py``; ``ksched/policies/recorded_queues.py`` gives them to
   policies, and ``plugins/ksched_plugins/shares/lenders.py`` replays their lifetimes.
+- To let another value follow a history: ``budget_history.py`` is an example, and ``fixed_values.py`` warns of the rest.
 - To change how a recorded node leaves: ``departures.py``, replayed by ``ksched/runs/node_changes.py``;
   ``ksched/traces/scaled_pools.py`` derives node groups.
 """

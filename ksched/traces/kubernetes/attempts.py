@@ -31,6 +31,7 @@ class ObservedPod:
     Attributes:
         requests: A hash of its requests.
         index: Its completion index.
+        marks: A hash of its labels and protections.
         stopped: When it ended, or its deletion began. Its controller may replace it from then on.
     """
 
@@ -40,6 +41,7 @@ class ObservedPod:
     requests: int
     links: Links
     index: str | None = None
+    marks: int = 0
     stopped: float = math.inf
     is_closed: bool = False
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import math
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import cached_property
 from itertools import accumulate
 from typing import Any
 
@@ -17,8 +19,9 @@ import pandas as pd
 import pyarrow as pa
 
 from ksched.errors import InputError
-from ksched.objects import Node, Pod
+from ksched.objects import Node, Pod, PodDisruptionBudget
 from ksched.objects.kueue_labels import QUEUE_NAME, SOURCE_NAMESPACE, owner_key
+from ksched.objects.machinery.selectors import matcher_of
 from ksched.objects.manifests import parse
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, DEFAULT_SCHEDULER
 from ksched.traces.build import table_of
@@ -27,6 +30,7 @@ from ksched.traces.jobs.job_rows import NO_START
 from ksched.traces.jobs.placement import valid_node_name
 from ksched.traces.jobs.table_files import rows_of
 from ksched.traces.kubernetes.allowed_fields import allowed
+from ksched.traces.kubernetes.budget_history import BudgetHistory
 from ksched.traces.kubernetes.daemon_sets import daemon_templates, only_on, target_node, unpinned
 from ksched.traces.kubernetes.inventory import EXPORT, SERVICE_OWNERS, Inventory
 from ksched.traces.kubernetes.node_rows import node_details, node_extras, node_sizes
@@ -41,6 +45,7 @@ from ksched.traces.kubernetes.reduction import (
     canonical,
     dropped_fields,
     has_restricting_volumes,
+    namespace_of,
     reduced_metadata,
     reduced_spec,
 )
@@ -133,6 +138,7 @@ class ClusterRecord:
     def __init__(self, *, keep_selectors: bool = False) -> None:
         self.pods: list[RecordedPod] = []
         self.objects = Inventory()
+        self.budgets = BudgetHistory()
         self.changes: Counter[str] = Counter()
         self.warnings: dict[str, ImportWarningRecord] = {}
         """By their texts, since many pods can give the same one."""
@@ -373,6 +379,36 @@ class _Builder:
             if owner := self._objects.owner(*key, labels, max(accumulate(step for _, step in steps))):
                 yield owner
 
+    # -- budgets ----------------------------------------------------------------------------------------------
+
+    def _with_budget_histories(self, objects: Iterable[Json], zero: float) -> Iterator[Json]:
+        for obj in objects:
+            if obj["kind"] == PodDisruptionBudget.KIND:
+                yield from self._record.budgets.rows(obj, zero, self._pod_span)
+            else:
+                yield obj
+
+    @cached_property
+    def _pods_by_metadata(self) -> defaultdict[str, dict[str, list[RecordedPod]]]:
+        """The pods by their namespace and the text of their metadata."""
+        groups: defaultdict[str, dict[str, list[RecordedPod]]] = defaultdict(dict)
+        for pod in self._pods:
+            groups[self._metadata[pod.metadata]["namespace"]].setdefault(pod.metadata, []).append(pod)
+        return groups
+
+    def _pod_span(self, manifest: Json) -> tuple[float, float]:
+        """Return the first submission and the last end of the pods that a budget selects."""
+        budget = parse(manifest, lenient=True)
+        assert isinstance(budget, PodDisruptionBudget)
+        matcher = matcher_of(budget.spec.selector)
+        selected = []
+        for text, pods in self._pods_by_metadata[namespace_of(manifest)].items():
+            if matcher.matches(self._metadata[text].get("labels", {})):
+                selected += pods
+        first = min((pod.submit for pod in selected), default=math.inf)
+        last = max((pod.end or math.inf for pod in selected), default=-math.inf)
+        return first, last
+
     # -- specs ------------------------------------------------------------------------------------------------
 
     def _spec(self, pod: RecordedPod) -> SpecColumns:
@@ -438,6 +474,7 @@ class _Builder:
         if self._claims and any(at(obj, "spec.csi") for obj in objects) and not self._objects.every("CSINode"):
             self._lacks("CSINodes", "a node can attach any number of volumes")
         if end is not None:
+            objects = list(self._with_budget_histories(objects, (trace.manifest.epoch_unix_us or 0) / 1e6))
             objects += self._objects.kueue.replayable(
                 QueueUse.of(jobs), self._record.warn, trace.manifest.epoch_unix_us
             )

@@ -18,12 +18,15 @@ from typing import Any
 from ksched.common import nouns
 from ksched.common.times import unix_timestamp
 from ksched.errors import InputError
+from ksched.objects import PodDisruptionBudget
 from ksched.objects.wellknown import COMPLETION_INDEX
 from ksched.traces.kubernetes.attempts import ObservedPod
 from ksched.traces.kubernetes.cluster_record import ClusterRecord, seconds
+from ksched.traces.kubernetes.fixed_values import FixedValues, marks_of
 from ksched.traces.kubernetes.history_jobs import HistoryJobs
 from ksched.traces.kubernetes.node_history import NodeHistory
-from ksched.traces.kubernetes.queueing_kinds import SUBMISSIONS, GroupKind
+from ksched.traces.kubernetes.queue_lifetimes import TIMED_KINDS
+from ksched.traces.kubernetes.queueing_kinds import KUEUE_CONFIGURATION, SUBMISSIONS, GroupKind
 from ksched.traces.kubernetes.reduction import at, namespace_of
 from ksched.traces.kubernetes.states import (
     END_STATES,
@@ -58,6 +61,7 @@ class History:
         self._all: list[ObservedPod] = []
         self._bindings: dict[tuple[str, str], tuple[float, str | None]] = {}
         """Those of pods that are not known yet."""
+        self._fixed = FixedValues()
         self.nodes = NodeHistory(begin)
         self.submissions = Submissions()
 
@@ -113,7 +117,7 @@ class History:
             COMPLETION_INDEX
         )
         requests = hash(repr(requests_of(manifest)))
-        pod = ObservedPod(row, meta.get("uid"), created, requests, Links.of(manifest), index)
+        pod = ObservedPod(row, meta.get("uid"), created, requests, Links.of(manifest), index, marks_of(manifest))
         self._by_name[key] = pod
         self._all.append(pod)
         if pod.uid:
@@ -140,7 +144,10 @@ class History:
         if row.start is None and (node := at(manifest, "spec.nodeName")):
             row.start, row.node = max(dated(time, bound_at(manifest)), row.submit), node
         if (requests := requests_of(manifest)) and hash(repr(requests)) != pod.requests:
-            self.record.warn("resized-pods", "pods that were resized in place keep their first requests")
+            self._fixed.note("resized-pods", "/".join(_key(manifest)))
+        is_whole = "apiVersion" in manifest
+        if is_whole and marks_of(manifest) != pod.marks:
+            self._fixed.note("changed-pods", "/".join(_key(manifest)))
         row.disruption = disruption_of(manifest) or row.disruption
         was_deleted = row.end is not None
         if phase in END_STATES or (is_deletion and not row.restarts and _has_stopped(manifest)):
@@ -166,19 +173,29 @@ class History:
         pod.stopped = min(pod.stopped, row.end)
         pod.is_closed = row.start is None
 
-    # -- queues -----------------------------------------------------------------------------------------------
+    # -- other objects ----------------------------------------------------------------------------------------
 
-    def update_queue(self, time: float, manifest: Manifest, *, is_creation: bool) -> None:
-        """Apply a state of a queue, or of another part of Kueue's configuration."""
-        queues = self.record.objects.kueue
-        queues.add(manifest)
+    def update_object(self, time: float, manifest: Manifest, *, is_creation: bool) -> None:
+        """Apply a state of any other object. Queues keep their lifetimes, and budgets also their earlier specs."""
+        objects = self.record.objects
+        if old := objects.find(manifest):
+            self._fixed.compare_object(old, manifest)
+        objects.add(manifest)
         created = seconds(at(manifest, "metadata.creationTimestamp"))
-        queues.lifetimes.create(dated(time, created) if is_creation else created, manifest)
-        queues.lifetimes.see(time, manifest)
+        if is_creation:
+            created = dated(time, created)
+        if GroupKind.of(manifest) in KUEUE_CONFIGURATION:
+            objects.kueue.lifetimes.create(created, manifest)
+            objects.kueue.lifetimes.see(time, manifest)
+        elif manifest["kind"] == PodDisruptionBudget.KIND:
+            self.record.budgets.update(created if is_creation else time, manifest, created)
 
-    def delete_queue(self, time: float, manifest: Manifest) -> None:
-        """Note that such an object is gone. Only its kind and name are read."""
-        self.record.objects.kueue.lifetimes.delete(time, manifest)
+    def delete_object(self, time: float, manifest: Manifest) -> None:
+        """Note that such an object is gone. Only its kind, namespace and name are read."""
+        if manifest["kind"] == PodDisruptionBudget.KIND:
+            self.record.budgets.delete(time, manifest)
+        elif manifest["kind"] in TIMED_KINDS:
+            self.record.objects.kueue.lifetimes.delete(time, manifest)
 
     # -- the trace --------------------------------------------------------------------------------------------
 
@@ -194,6 +211,10 @@ class History:
         if nodes and (names := self.unknown_nodes()):
             text = f"Nodes that pods ran on are missing ({len(names):,}, such as {names[0]})"
             self.record.warn("missing-nodes", text, count=len(names), names=names)
+        for node in self.nodes.with_changed_protections():
+            self._fixed.note("changed-nodes", node)
+        self._fixed.compare_daemons(self._all)
+        self._fixed.warn(self.record)
         HistoryJobs(self.record, self.submissions, self.begin).convert(self._all)
         self._forget_objects()
         facts = {**manifest, "drops": dict(self.drops), "importer_version": JOB_HISTORY_VERSION}

@@ -28,7 +28,8 @@ def read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
         if found["kind"] in ("Node", "Pod") and not at(found, "metadata.name"):
             raise InputError(f"a {found['kind']} has no metadata.name", where=str(path), hint=EXPORT)
         record.objects.add(found)
-    for manifest in (*filter(can_change, manifests), *dump.queues):
+    budgets = [found for found in manifests if found["kind"] == "PodDisruptionBudget"]
+    for manifest in (*filter(can_change, manifests), *dump.queues, *budgets):
         try:
             check_timestamps(manifest)  # later, the history's own source would get the blame
         except InputError as error:
@@ -36,6 +37,8 @@ def read_snapshot(path: Path, record: ClusterRecord) -> list[Json]:
             raise InputError(error.message, where=where, hint=error.hint) from None
     for queue in dump.queues:
         record.objects.kueue.lifetimes.create(seconds(at(queue, "metadata.creationTimestamp")), queue)
+    for budget in budgets:
+        record.budgets.add_from_snapshot(budget, seconds(at(budget, "metadata.creationTimestamp")))
     return manifests
 
 

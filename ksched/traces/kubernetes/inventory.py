@@ -53,6 +53,11 @@ def is_needed(manifest: Mapping[str, Any]) -> bool:
     return kind in KINDS and (kind not in ("Job", "Deployment") or _has_queue(manifest))
 
 
+def _key(manifest: Mapping[str, Any]) -> tuple[str, str]:
+    namespace = "" if manifest["kind"] in _CLUSTER_SCOPED else namespace_of(manifest)
+    return namespace, at(manifest, "metadata.name") or ""
+
+
 class Inventory:
     """The latest state of each object, reduced."""
 
@@ -71,13 +76,17 @@ class Inventory:
             return
         kind = manifest["kind"]
         self.has_queues |= _has_queue(manifest)
-        key = "" if kind in _CLUSTER_SCOPED else namespace_of(manifest), at(manifest, "metadata.name") or ""
+        key = _key(manifest)
         if at(manifest, "status.phase") not in ("Released", "Lost") or key not in self._objects[kind]:
             self._objects[kind][key] = reduced_object(manifest)
 
     def get(self, kind: str, namespace: str, name: str) -> Json | None:
         """Return an object; ``namespace`` is "" for a cluster-scoped kind."""
         return self._objects[kind].get((namespace, name))
+
+    def find(self, manifest: Mapping[str, Any]) -> Json | None:
+        """Return the stored state of the object with this kind and name."""
+        return self.get(manifest["kind"], *_key(manifest))
 
     def every(self, *kinds: str) -> list[Json]:
         """List the objects of these kinds."""

@@ -16,7 +16,7 @@ from ksched.traces.kubernetes.cluster_record import ClusterRecord, RecordedPod, 
 from ksched.traces.kubernetes.departures import NodeLife
 from ksched.traces.kubernetes.node_rows import node_differences, usable_node
 from ksched.traces.kubernetes.reduction import Json, at
-from ksched.traces.kubernetes.states import node_essence, node_state
+from ksched.traces.kubernetes.states import disruption_annotations, node_essence, node_state
 from ksched.traces.schema import NodeEventKind
 
 Manifest = Mapping[str, Any]
@@ -77,6 +77,13 @@ class NodeHistory:
         if node is not None and node.is_there:
             node.steps.append(max(time, node.steps[-1], self._begin))
             self._latest = max(self._latest, time)
+
+    def with_changed_protections(self) -> Iterator[str]:
+        """Name the nodes whose annotations for autoscalers changed."""
+        for name, node in self._nodes.items():
+            annotations = [disruption_annotations(state) for _, state in node.states]
+            if any(later != annotations[0] for later in annotations):
+                yield name
 
     def rows(self, record: ClusterRecord) -> tuple[list[tuple[Node, Json]], list[Json]]:
         """Return the arguments ``nodes`` and ``node_events`` of :meth:`ClusterRecord.trace`, and note node details."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import math
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache
@@ -13,10 +15,20 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.objects import DaemonSet, KubeObject, Node, OwnerReference, Pod, allocatable_amounts, pod_requests
+from ksched.objects import (
+    DaemonSet,
+    KubeObject,
+    Node,
+    OwnerReference,
+    Pod,
+    PodDisruptionBudget,
+    allocatable_amounts,
+    pod_requests,
+)
 from ksched.objects.apis.autoscaling import HorizontalPodAutoscaler
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.daemons import DaemonNodes, daemon_tolerations
+from ksched.objects.kueue_labels import absences_of
 from ksched.objects.manifests import parse
 from ksched.objects.resources import PODS
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, MIRROR_POD, RUNNING, WORKLOAD_ANNOTATION
@@ -105,8 +117,59 @@ def workload_titles(trace: Trace) -> list[str]:
     ]
 
 
+class BudgetChange(NamedTuple):
+    """A disruption budget is created, changed or deleted, at a time of a replay."""
+
+    time_ns: int
+    old: PodDisruptionBudget | None
+    new: PodDisruptionBudget | None
+
+
 @per_trace
 def recorded_objects(trace: Trace) -> tuple[KubeObject, ...]:
+    """Return the objects that a replay begins with, beside nodes, pods and DaemonSets."""
+    zero_us = first_submission(trace)
+    budgets = {id(_budget_at(states, zero_us)) for states in _budget_states(trace)}
+    return tuple(
+        obj for obj in _parsed_objects(trace) if not isinstance(obj, PodDisruptionBudget) or id(obj) in budgets
+    )
+
+
+def budget_changes(trace: Trace) -> Iterator[BudgetChange]:
+    """Yield the changes of each budget after the start of a replay."""
+    zero_us = first_submission(trace)
+    for states in _budget_states(trace):
+        old = _budget_at(states, zero_us)
+        for time_us in sorted({time for times, _ in states for time in times if zero_us < time < math.inf}):
+            new = _budget_at(states, time_us)
+            if new is not old:
+                yield BudgetChange(1000 * int(time_us - zero_us), old, new)
+            old = new
+
+
+_BudgetStates = list[tuple[list[float], PodDisruptionBudget]]
+"""The rows of one budget, each with its absences (us)."""
+
+
+def _budget_states(trace: Trace) -> list[_BudgetStates]:
+    by_key: dict[str, _BudgetStates] = {}
+    for obj in _parsed_objects(trace):
+        if isinstance(obj, PodDisruptionBudget):
+            absences_us = [round(time * 1e6, 0) for time in absences_of(obj.metadata.annotations)]
+            by_key.setdefault(obj.key, []).append((absences_us, obj))
+    return list(by_key.values())
+
+
+def _budget_at(states: _BudgetStates, time_us: float) -> PodDisruptionBudget | None:
+    """Return the state that applies. Of several, as after a merge, the later row counts."""
+    for absences_us, budget in reversed(states):
+        if bisect_right(absences_us, time_us) % 2 == 0:
+            return budget
+    return None
+
+
+@per_trace
+def _parsed_objects(trace: Trace) -> tuple[KubeObject, ...]:
     """Parse the table ``objects``, without Kueue's and without the autoscalers, which must not act in a replay."""
     return tuple(
         parse(manifest, where=where, lenient=True)

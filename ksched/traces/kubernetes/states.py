@@ -8,6 +8,7 @@ from typing import Any
 
 from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.wellknown import COMPLETION_INDEX
+from ksched.traces.kubernetes.allowed_fields import DISRUPTION_ANNOTATIONS
 from ksched.traces.kubernetes.cluster_record import seconds
 from ksched.traces.kubernetes.reduction import Json, at, picked, reduced_annotations
 
@@ -28,6 +29,12 @@ def requests_of(pod: Mapping[str, Any]) -> list[list[tuple[str, str]]]:
     """List the requests of each container."""
     containers = at(pod, "spec.containers") or ()
     return [sorted(((one.get("resources") or {}).get("requests") or {}).items()) for one in containers]
+
+
+def disruption_annotations(manifest: Mapping[str, Any]) -> Json:
+    """Return the annotations that say whether a pod may be evicted or a node removed."""
+    annotations = manifest["metadata"].get("annotations")
+    return picked(annotations, DISRUPTION_ANNOTATIONS) if annotations else {}
 
 
 def true_conditions(manifest: Mapping[str, Any], *types: str) -> list[Json]:
@@ -117,6 +124,7 @@ def node_state(node: Mapping[str, Any]) -> Json:
 
 
 def node_essence(node: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the parts of a :func:`node_state` whose changes a trace keeps."""
+    """Return the parts of a :func:`node_state` whose changes a trace keeps or warns of."""
     status = node["status"]
-    return node["metadata"].get("labels"), node["spec"], status.get("allocatable") or status.get("capacity")
+    size = status.get("allocatable") or status.get("capacity")
+    return node["metadata"].get("labels"), node["spec"], size, disruption_annotations(node)

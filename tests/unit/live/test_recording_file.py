@@ -70,9 +70,19 @@ def test_a_pod_gets_a_line_when_it_is_disrupted(path):
 def test_a_pod_gets_a_line_when_its_group_is_named(path, field):
     group = {"kueue.x-k8s.io/pod-group-name": "g", "kueue.x-k8s.io/prebuilt-workload-name": "g"}
     pod = manifest("v1", "Pod", TEMPLATE["spec"])
-    named = pod | {"metadata": META | {field: group | {"other": "x"}}}
+    named = pod | {"metadata": META | {field: group | META["labels"]}}
     _, second = written(path, pod, named, named)
     assert second["metadata"][field] == group
+
+
+@pytest.mark.parametrize("change", [{"labels": {"a": "c"}}, {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}])
+@pytest.mark.parametrize("kind", ["Pod", "Node"])
+def test_an_object_is_written_whole_when_its_labels_or_protections_change(path, kind, change):
+    first = manifest("v1", kind, {})
+    changed = first | {"metadata": META | change}
+    lines = written(path, first, changed, changed, first)
+    assert [line["metadata"] for line in lines] == [META, META | change, META]
+    assert all("apiVersion" in line for line in lines)
 
 
 def test_the_jobs_of_an_earlier_release_are_listed_and_written_again(path):
