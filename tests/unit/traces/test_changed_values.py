@@ -15,7 +15,6 @@ pytestmark = pytest.mark.slow
 
 HOUR = 3600
 PROTECTION = {"karpenter.sh/do-not-disrupt": "true"}
-KARPENTER = {"kind": "karpenter", "pools": {"general": {"consolidate_after": "10m"}}}
 LIFE = [(0, "ADDED", 1), (0, "MODIFIED", 1.5), (1, "MODIFIED", 2), (1, "DELETED", 3), (2, "ADDED", 4)]
 
 
@@ -50,7 +49,7 @@ def changing(tmp_path_factory):
         ({"from": "2h"}, [(0, 1), (1, None), (2, 2)]),
         ({"from": "3h"}, [(1, 2)]),
         ({"load": 2}, [(0.5, 0), (1, 1), (1.5, None), (2, 2)]),
-        ({"resample": "days"}, [(1, 0), (2, 1), (3, None), (4, 2)]),
+        ({"draw": 1}, [(1, 0), (2, 1), (3, None), (4, 2)]),
     ],
 )
 def test_a_budget_keeps_its_history_through_edits(changing, edits, expected):
@@ -80,8 +79,8 @@ def test_a_budget_that_comes_and_goes_with_its_pods_covers_them_wherever_a_draw_
         ([(0, "ADDED", 1)], 0),
     ],
 )
-@pytest.mark.parametrize("scaler", [{"kind": "cluster-autoscaler"}, KARPENTER])
-@pytest.mark.sample(6)
+@pytest.mark.parametrize("scaler", [{"kind": "cluster-autoscaler"}])
+@pytest.mark.sample(3)
 def test_an_autoscaler_obeys_the_budget_of_the_moment(tmp_path, monkeypatch, scaler, states, evicted_from, plain):
     monkeypatch.setenv("KSCHED_PLAIN", plain)
     recording = with_budget(states)

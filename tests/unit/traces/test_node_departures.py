@@ -283,16 +283,20 @@ def test_the_simulated_autoscaler_reproduces_the_recorded_node_hours(autoscaled,
     assert recorded_value(comparison, workload, paid) == 2  # four node-hours in two hours
     assert comparison.mean("simulated", workload, paid.metric) == pytest.approx(2, rel=0.05)  # with start-ups
     (groups,) = explanation(comparison)
-    assert "a (1 to 3 nodes)" in groups
+    assert groups.endswith(": a.")  # the recorded sizes, 1 to 3, are no bounds
     hints = {run.axes["autoscaling"]: "--autoscale" in str(run.facts) for run in results.finished}
     assert hints == {"replayed": True, "simulated": False}
+
+
+def sizes_of_groups(tables):
+    return tables["recorded_groups"][["group", "min", "max", "start", "is_max_guessed"]].to_dict("records")
 
 
 @pytest.mark.slow
 def test_recorded_groups_take_overrides_and_another_autoscaler(autoscaled):
     scaling = {"recorded": True, "scaler": "karpenter", "overrides": {"a": {"max": 2, "price": 3}}}
     tables = ksched.start_trace(autoscaled, cluster={"autoscaling": scaling}).finish()
-    assert tables["recorded_groups"].to_dict("records") == [{"group": "a", "min": 1, "max": 2, "start": 1}]
+    assert sizes_of_groups(tables) == [{"group": "a", "min": 0, "max": 2, "start": 1, "is_max_guessed": 0}]
     assert set(tables["node_costs"]["price_per_hour"]) == {3}
     assert tables["jobs"]["state"].tolist() == ["completed"] * 5
     with pytest.raises(InputError, match="no recorded group 'b'"):
@@ -330,7 +334,7 @@ def test_karpenter_gets_a_group_per_zone_beside_fixed_nodes_and_daemons(history)
 def test_a_history_without_an_autoscaler_is_refused_only_if_no_pool_can_be_scaled(history):
     cluster = {"autoscaling": {"recorded": True}}
     tables = ksched.start_trace(history(*started(0, JOB), finished(100, JOB)), cluster=cluster).finish()
-    assert tables["recorded_groups"].to_dict("records") == [{"group": "a", "min": 0, "max": 1, "start": 1}]
+    assert sizes_of_groups(tables) == [{"group": "a", "min": 0, "max": 1, "start": 1, "is_max_guessed": 1}]
     pinned = pod("pinned", 0, nodeSelector={"kubernetes.io/hostname": "a"})
     with pytest.raises(InputError, match="no pool of the trace can be scaled"):
         ksched.start_trace(history(*started(0, pinned)), cluster=cluster)
