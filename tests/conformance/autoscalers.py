@@ -1,0 +1,203 @@
+"""Replay the recordings of Karpenter and cluster-autoscaler with their true settings.
+
+`python -m tests.conformance.autoscalers [RUN ...]` prints the figures of docs/conformance.md.
+"""
+
+import sys
+from collections import defaultdict
+from functools import cache
+from itertools import product
+from operator import attrgetter
+from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
+
+import numpy as np
+import pandas as pd
+
+import ksched
+from ksched.features.autoscaling.options import AutoscalingOptions
+from ksched.features.autoscaling.recorded import recorded_groups
+from ksched.objects import PodDisruptionBudget
+from ksched.objects.wellknown import INSTANCE_TYPE_LABEL, ZONE_LABEL
+from ksched.runs.drivers import Timestamp
+from ksched.traces.formats.recording import recorded_lines
+
+DATA = Path(__file__).parent / "data" / "autoscalers"
+TRUTH = pd.read_csv(DATA / "truth.csv", index_col="run")
+TYPES = pd.read_csv(DATA / "instance-types.csv", index_col="name")
+RUNS = sorted(path.name.removesuffix(".jsonl.gz") for path in DATA.glob("*.jsonl.gz"))
+SWITCHED = [run for run in RUNS if run.startswith(("karpenter-default", "karpenter-most"))]
+"""The runs of Karpenter that differ only in their profile."""
+ZONES = ("eu-west-1a", "eu-west-1b", "eu-west-1c")
+SEEDS = range(2)
+SECONDS = 900
+START_UP_S = 32
+
+
+class Budgets(NamedTuple):
+    """The status of each budget (columns) in each second (rows)."""
+
+    expected: pd.DataFrame
+    allowed: pd.DataFrame
+
+    @classmethod
+    def of(cls, changes):
+        """Sample lists of (seconds, expectedPods, disruptionsAllowed). The first entry counts from the start."""
+        expected = {}
+        allowed = {}
+        for name, rows in sorted(changes.items()):
+            times, expected_pods, disruptions = np.array(rows).T
+            latest = np.maximum(np.searchsorted(times, np.arange(SECONDS) + 0.5) - 1, 0)
+            expected[name] = expected_pods[latest]
+            allowed[name] = disruptions[latest]
+        return cls(pd.DataFrame(expected), pd.DataFrame(allowed))
+
+    @property
+    def blocked_share(self):
+        return (self.allowed == 0).mean(axis=None)
+
+    def agreement(self, other):
+        return (self.expected == other.expected).mean(axis=None)
+
+
+class Replayed(NamedTuple):
+    price: float
+    recorded_price: float
+    launches: int
+    evictions: int
+    node_costs: pd.DataFrame
+    budgets: Budgets
+
+
+@cache
+def history(run):
+    return ksched.load_trace("recording", data=DATA / f"{run}.jsonl.gz")
+
+
+def real_budgets(run):
+    header, *lines = (line for _, line in recorded_lines(DATA / f"{run}.jsonl.gz"))
+    changes = defaultdict(list)
+    for line in lines:
+        if line.get("object", {}).get("kind") == PodDisruptionBudget.KIND:
+            status = line["object"]["status"]
+            change = (line["time"] - header["time"], status["expectedPods"], status["disruptionsAllowed"])
+            changes[line["object"]["metadata"]["name"]].append(change)
+    return Budgets.of(changes)
+
+
+def derived_groups(run):
+    return recorded_groups(history(run), AutoscalingOptions(recorded=True), str)
+
+
+def cluster_autoscaler(run):
+    scaler = {
+        "kind": "cluster-autoscaler",
+        "scale_down_unneeded_time": "60s",
+        "scale_down_delay_after_add": "60s",
+        "scale_down_delay_after_failure": "18s",
+        "unremovable_node_recheck_timeout": "30s",
+        "scale_down_utilization_threshold": 0.7 if run == "ca-70-default" else 0.5,
+    }
+    overrides = {name: {"min": 1, "max": 30, "start_up": f"{START_UP_S}s"} for name in derived_groups(run).pools}
+    return {"recorded": True, "scaler": scaler, "overrides": overrides}
+
+
+def karpenter(run):
+    """Describe the NodePool, with the offers that the real run never bought."""
+    pools = derived_groups(run).pools
+    labels = [dict(pool.machine["labels"]) for pool in pools.values()]
+    bought = {(of_pool[INSTANCE_TYPE_LABEL], of_pool[ZONE_LABEL]) for of_pool in labels}
+    start_up = {"start_up": f"{START_UP_S}s"}
+    groups = {}
+    for offer, zone in product(TYPES.itertuples(), ZONES):
+        if (offer.Index, zone) not in bought:
+            resources = {"cpu": f"{1000 * offer.cpu - 100}m", "memory": f"{1024 * offer.memory_gib - 10}Mi"}
+            name = f"{offer.Index.replace('.', '-')}-{zone}"
+            groups[name] = {"resources": resources, "zone": zone, "price": offer.price, "max": 1000, **start_up}
+    delay = "2m" if run == "karpenter-2m-default" else "0s"
+    node_pool = {"consolidate_after": delay, "budgets": ["10%"], "limits": {"cpu": 1000}}
+    scaler = {"kind": "karpenter", "pools": {"general": node_pool}}
+    return {"recorded": True, "scaler": scaler, "overrides": dict.fromkeys(pools, start_up), "groups": groups}
+
+
+def real_policy(run):
+    return "MostAllocated" if "-most-" in run else "default"
+
+
+@cache
+def replayed(run, policy, seed, stored=None):
+    """Replay a run's recording, or a `stored` trace of it."""
+    changes = defaultdict(list)
+    begin = Timestamp.begin
+
+    def begin_watching(driver):
+        def changed(event):
+            status = event.object.status
+            changes[event.object.name].append(
+                (driver.kernel.now / 1e9, status.expected_pods, status.disruptions_allowed)
+            )
+
+        changes.clear()
+        driver.cluster.api.observe(PodDisruptionBudget, changed)
+        begin(driver)
+
+    types = {dict(labels)[INSTANCE_TYPE_LABEL] for labels in history(run).nodes["labels"].to_pylist()}
+    with patch.object(Timestamp, "begin", begin_watching):
+        result = ksched.evaluate(
+            {"replayed": policy},
+            stored or history(run),
+            seed=seed,
+            kubernetes="1.34",
+            prices=TYPES["price"][sorted(types)].to_dict(),
+            autoscaling=karpenter(run) if run.startswith("karpenter") else cluster_autoscaler(run),
+            replay={"start": "recorded", "decisions": "none"},
+            jobs=1,
+            progress=False,
+        )
+    costs = result.table("node_costs")
+    evicted = result.table("pods").query("outcome == 'evicted' and not is_daemon")
+    tables = result.comparison.tables(result.results.finished[0])
+    return Replayed(
+        price=result.summary(["cost_provisioned"])["cost_provisioned"].item(),
+        recorded_price=result.comparison.metrics["cost_provisioned"].recorded(tables),
+        launches=costs["t_from_us"].between(1, SECONDS * 1e6).sum(),
+        evictions=(evicted["t_end_us"] <= SECONDS * 1e6).sum(),
+        node_costs=costs,
+        budgets=Budgets.of(changes),
+    )
+
+
+def over_seeds(run, field, policy=None):
+    return np.array([attrgetter(field)(replayed(run, policy or real_policy(run), seed)) for seed in SEEDS])
+
+
+def predicted_savings(run):
+    return 1 - over_seeds(run, "price", "MostAllocated") / over_seeds(run, "price", "default")
+
+
+def derived_start_ups_s(run):
+    return sorted({group.start_up.value / 1e9 for group in derived_groups(run).options.groups.values()})
+
+
+def print_figures(run):
+    real = TRUTH.loc[run]
+    budgets = real_budgets(run)
+    prices = over_seeds(run, "price")
+    errors = 100 * (prices / real.price_from_order - 1)
+    agreement = min(budgets.agreement(replayed(run, real_policy(run), seed).budgets) for seed in SEEDS)
+    print(f"{run}, real / replay")
+    print(f"  price {real.price_from_order:.2f} / {prices.mean():.2f}, error {errors.mean():+.1f}% {errors.round(1)}")
+    print(f"  launches {real.launched:.0f} / {over_seeds(run, 'launches').mean():.0f}")
+    print(f"  evictions {real.evictions:.0f} / {over_seeds(run, 'evictions').mean():.0f}")
+    print(f"  blocked {budgets.blocked_share:.1%} / {over_seeds(run, 'budgets.blocked_share').mean():.1%}")
+    print(f"  equal expectedPods {agreement:.1%}, derived start-up {derived_start_ups_s(run)} s")
+    print(f"  price of the record {over_seeds(run, 'recorded_price')[0] / real.price_from_order - 1:+.2%}")
+    if run in SWITCHED:
+        savings = 100 * predicted_savings(run)
+        print(f"  MostAllocated saves {savings.mean():.1f}% {savings.round(1)}")
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:] or RUNS:
+        print_figures(name)
