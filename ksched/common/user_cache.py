@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
+
+from ksched.common.cache_files import read_cached, write_cached
 
 
 def cache_directory() -> Path:
@@ -16,22 +16,11 @@ def cache_directory() -> Path:
 
 
 def cached_text(name: str, version: str, compute: Callable[[], str]) -> str:
-    """Return the text stored under ``name`` for this ``version``; otherwise compute it, and store it if possible.
-
-    The file starts with a checksum of the version and the text, so a stale or partly written one is replaced.
-    """
-
-    def checksum(content: bytes) -> bytes:
-        return hashlib.sha256(version.encode() + content).hexdigest().encode()
-
+    """Return the text stored under ``name`` for this ``version``; otherwise compute it, and store it if possible."""
     path = cache_directory() / name
-    with suppress(OSError):
-        stored, _, content = path.read_bytes().partition(b"\n")
-        if stored == checksum(content):
-            return content.decode()
+    content = read_cached(path, version)
+    if content is not None:
+        return content.decode()
     text = compute()
-    if path.parts[0] != "~":  # there may be no home directory
-        with suppress(OSError):
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(checksum(text.encode()) + b"\n" + text.encode())
+    write_cached(path, version, text.encode())
     return text

@@ -13,14 +13,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ksched import accounting, features
+from ksched.common.cache_files import code_digest
 from ksched.common.user_cache import cached_text
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.result_directory.layout import POLICIES_FILE, read_json
 
 FILE = "made-from.json"
 _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", POLICIES_FILE)
-_DRAWN_WITH = ("vl-convert-python", "pandas", "scipy")
 
 
 class Printed(NamedTuple):
@@ -52,16 +51,13 @@ def is_cacheable(experiment: Mapping[str, Any]) -> bool:
 
 
 def _digest(directory: Path) -> str:
-    """Hash the results, the report's code and the versions of its libraries."""
-    found = hashlib.sha256()
+    """Hash the results, ksched's code and the versions of its libraries."""
+    found = hashlib.sha256(code_digest().encode())
     runs = sorted((directory / "runs").glob("*/run.json"))
-    code = sorted(path for path in Path(__file__).parent.rglob("*") if path.suffix in (".py", ".j2", ".css", ".js"))
-    code += sorted(Path(accounting.__file__).parent.glob("*.py"))
-    code += [Path(module.__path__[0], "report.py") for module in features.modules()]
-    for path in (*(directory / name for name in _OF_RESULTS), *runs, *code):
+    for path in (*(directory / name for name in _OF_RESULTS), *runs):
         content = path.read_bytes() if path.is_file() else b""
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)
-    found.update(" ".join(importlib.metadata.version(name) for name in _DRAWN_WITH).encode())
+    found.update(importlib.metadata.version("vl-convert-python").encode())
     return found.hexdigest()
 
 

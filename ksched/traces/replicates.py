@@ -20,9 +20,10 @@ from ksched.traces.edit.resampling import Unit, describe_parts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
 from ksched.traces.named_workloads import NamedWorkload, named_workload_of
-from ksched.traces.sources import load_trace
+from ksched.traces.sources import load_trace, provide_files, workload_named
 from ksched.traces.times import arrival_times, first_submission, observed_end
 from ksched.traces.trace import Trace
+from ksched.traces.workload_cache import cached_trace
 
 GENERATED = "generate:"
 """Prefix of a trace source that consists of generator settings, as JSON."""
@@ -153,6 +154,23 @@ class Window(NamedTuple):
 
 def build_trace(source: str, edits: str, data: Path | None) -> Trace:
     """Load or generate a trace and apply ``edits`` (TraceEdits as JSON, or "")."""
+    workload = workload_named(source)
+    cell = _only_cell(edits)
+    # Other edits may name files, and there is no limit to their number.
+    if workload is None or cell is None:
+        return _edited_trace(source, edits, data)
+    _, digest = provide_files(workload.data_set, data)
+    number, cells = cell
+    return cached_trace(workload, digest, f"cell-{number}-of-{cells}", lambda: _edited_trace(source, edits, data))
+
+
+def _only_cell(edits: str) -> tuple[int, int] | None:
+    """Return the cell that some edits select, if they do nothing else."""
+    parsed = TraceEdits.model_validate_json(edits or "{}")
+    return parsed.cell if parsed == TraceEdits(cell=parsed.cell) else None
+
+
+def _edited_trace(source: str, edits: str, data: Path | None) -> Trace:
     if source.startswith(GENERATED):
         from ksched.traces.generate import generate  # imports scipy
 

@@ -15,10 +15,11 @@ from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, nearest
 from ksched.traces.data_sets import DATA_SETS, DataSet, data_set_of, source_hint
 from ksched.traces.downloads import cache_folder, fetch, missing_files, terms_of_use
-from ksched.traces.formats import TraceFormat, format_names, trace_format
+from ksched.traces.formats import TraceFormat, format_names, found_files, trace_format
 from ksched.traces.known_files import FROM_PROMETHEUS, dump_paths, refuse_known_file
 from ksched.traces.named_workloads import NAMED_WORKLOADS, NamedWorkload, build_workload
 from ksched.traces.trace import MANIFEST, Trace, read_manifest, read_trace
+from ksched.traces.workload_cache import cached_trace
 
 DATA_VARIABLE = "KSCHED_DATA"
 PATH_VARIABLE = "KSCHED_TRACES"
@@ -137,7 +138,7 @@ def provide_files(data_set: DataSet, data: Path | None) -> tuple[Path, str]:
     """Find a data set in the user's files, or else in the cache, downloading what that lacks.
 
     Returns:
-        Its folder, and the SHA-256 of its main file.
+        Its folder, and the names and hashes of its files.
     """
     if data is not None and not data.exists():
         raise InputError("there is no such file or folder", where=str(data))
@@ -147,10 +148,19 @@ def provide_files(data_set: DataSet, data: Path | None) -> tuple[Path, str]:
     if folder is None or data_set.variant not in reader.variants(folder):
         is_first_use = bool(missing_files(DATA_SETS[data_set.name]))
         folder = fetch(data_set)
-    digest = file_sha256(reader.variants(folder)[data_set.variant])
+    digest = _files_digest(data_set, folder, reader.variants(folder)[data_set.variant])
     if is_first_use:
         sys.stderr.write(terms_of_use(_source_trace(data_set.trace_name, folder, digest).manifest) + "\n")
     return folder, digest
+
+
+def _files_digest(data_set: DataSet, folder: Path, main_file: Path) -> str:
+    """Hash each file that a reader may take for one of a data set, whatever its suffix."""
+    patterns = [f"{Path(file.name).stem}*" for file in data_set.files]
+    paths = {main_file, *found_files(folder, *patterns)}
+    for pattern in patterns:  # also a plain file that has a gzipped copy
+        paths.update(main_file.parent.glob(pattern))
+    return ascii([(path.name, file_sha256(path)) for path in sorted(paths) if path.is_file()])
 
 
 def provide_trace(name: str, data: Path | None) -> str:
@@ -164,7 +174,7 @@ def provide_trace(name: str, data: Path | None) -> str:
 
 
 def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
-    """Build a named workload, downloading its files if they are missing."""
+    """Load a named workload, downloading its files if they are missing."""
     built = _built_workload(workload, *provide_files(workload.data_set, data))
     # Tables are immutable, but a caller may replace the manifest of its trace.
     return Trace(built.manifest, built.where, built.table)
@@ -172,8 +182,12 @@ def load_workload(workload: NamedWorkload, data: Path | None) -> Trace:
 
 @lru_cache(maxsize=len(NAMED_WORKLOADS))
 def _built_workload(workload: NamedWorkload, folder: Path, digest: str) -> Trace:
-    """Edit a public trace once per process, not once per draw. ``digest`` only keys the cache."""
-    return build_workload(workload, _source_trace(workload.source, folder, digest))
+    """Load a workload once per process, not once per draw."""
+
+    def build() -> Trace:
+        return build_workload(workload, _source_trace(workload.source, folder, digest))
+
+    return cached_trace(workload, digest, "whole", build)
 
 
 @lru_cache(maxsize=1)

@@ -1,0 +1,60 @@
+"""Files with what can be computed again. One that is damaged, outdated or cannot be written counts as absent."""
+
+from __future__ import annotations
+
+import hashlib
+import importlib.metadata
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+
+from ksched.common.files import replacing
+from ksched.errors import InputError
+
+_LIBRARIES = ("numpy", "pandas", "pyarrow", "scipy")
+
+
+def read_cached(path: Path, version: str) -> bytes | None:
+    """Return what :func:`write_cached` stored for this ``version``; None if the file has anything else."""
+    try:
+        checksum, _, content = path.read_bytes().partition(b"\n")
+    except OSError:
+        return None
+    return content if checksum == _checksum(version, content) else None
+
+
+def write_cached(path: Path, version: str, content: bytes) -> None:
+    """Replace a file atomically, if possible. Its first line is a checksum of the version and the content."""
+    if path.parts[0] == "~":  # there is no home directory
+        return
+    with suppress(InputError), replacing(path, "cannot be written") as temporary:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        temporary.write_bytes(_checksum(version, content) + b"\n" + content)
+
+
+def remove_outdated(folder: Path, is_current: Callable[[str], bool]) -> None:
+    """Delete the files of a folder whose names are not current, if possible."""
+    with suppress(OSError):
+        for path in folder.iterdir():
+            if not is_current(path.name):
+                path.unlink(missing_ok=True)
+
+
+def _checksum(version: str, content: bytes) -> bytes:
+    return hashlib.sha256(version.encode() + content).hexdigest().encode()
+
+
+@cache
+def code_digest() -> str:
+    """Hash every file of ksched, and the versions of the libraries that it computes with."""
+    package = str(Path(__file__).parents[1])
+    digest = hashlib.sha256(" ".join(map(importlib.metadata.version, _LIBRARIES)).encode())
+    for folder, folders, names in os.walk(package):
+        folders[:] = sorted(set(folders) - {"__pycache__"})
+        for name in sorted(names):
+            with suppress(OSError):  # such as an editor's lock, which is a dangling link
+                content = Path(folder, name).read_bytes()
+                digest.update(os.fsencode(f"{folder.removeprefix(package)}/{name} {len(content)}\n") + content)
+    return digest.hexdigest()
